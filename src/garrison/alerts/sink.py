@@ -6,14 +6,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
 from datetime import tzinfo
 from pathlib import Path
 
 from garrison.alerts.buffer_store import Offload, OutputBuffers
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, RecordFormatter, Records, RuleTest
-from garrison.alerts.relay import RelayedRecords
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, EVENT_SPOOL
 from garrison.alerts.spool_record import format_spool_record
 from garrison.alerts.store import Disk, SystemDisk
@@ -71,22 +69,12 @@ class AlertSink(OutputBuffers):
         self._count_and_spool(records)
         return records
 
-    def write_relayed(self, records: RelayedRecords) -> Callable[[bytes], bytes]:
-        """Buffer the records of an analyzer process. Return the function that gives their texts the true alert ids."""
-        fill = records.make_offset_filler(self._find_next_offset())
-        for stream, store in self._stores.items():
-            if data := records.alerts if stream == ALERTS_JSON else records.others.get(stream.link_path):
-                store.buffer_records(fill(data))
-                self._has_work.set()
-        self._count_and_spool(records)
-        return fill
-
     def _find_next_offset(self) -> int:
         if self._clock.monotonic() >= self._rotation_due_s:
             self._rotate_files_if_due(self._clock.now())
         return self._offset_store.offset if self._offset_store else 0
 
-    def _count_and_spool(self, records: Records | RelayedRecords) -> None:
+    def _count_and_spool(self, records: Records) -> None:
         for level, at in zip(records.levels, records.times, strict=True):
             self._tally.record_accepted_alert(level, at)
         for batch in records.spool:

@@ -40,6 +40,12 @@ ALIASES = {
 Old and new names both work without a warning, so that one file fits all nodes during an upgrade.
 """
 
+RETIRED_OPTIONS = {
+    "garrison.acceptors": "remove it; one process holds all agents, so raise the limit of open files "
+    "(LimitNOFILE, ulimit -n) if the node needs more",
+}
+"""The remedy for each option of an earlier release that has no effect any more. Both files warn about these."""
+
 UNUSED_OPTION_RANGES = {
     "monitord.monitor_agents": (0, 1),
     "remoted.buffer_relax": (0, 2),
@@ -83,6 +89,8 @@ def override_options(
         elif name in OPTION_FIELDS or name in ALIASES:
             field, minimum, maximum = OPTION_FIELDS[ALIASES.get(name, name)]
             changes[field] = _parse_bounded_number(name, value, (minimum, maximum), line_number, diagnostics)
+        elif name in RETIRED_OPTIONS:
+            diagnostics.warn(line_number, f"{name} has no effect", RETIRED_OPTIONS[name])
         else:
             if name in UNUSED_OPTION_RANGES:
                 _parse_bounded_number(name, value, UNUSED_OPTION_RANGES[name], line_number, diagnostics)

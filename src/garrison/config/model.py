@@ -924,19 +924,13 @@ class InternalOptions(Options):
         1,
         "1: the agent asks its manager for receipts; 0: it sends exactly the messages of a stock agent.",
     )
-    garrison_acceptors: int | None = _declare_internal_option(
-        "garrison.acceptors",
-        None,
-        0,
-        64,
-        "The number of processes for connections of agents; 0: the node's own process.",
-    )
     garrison_analyzers: int | None = _declare_internal_option(
         "garrison.analyzers",
         None,
         0,
         64,
-        "A fixed number of processes that analyze the agents' events; 0: the node's own process. Unset: by the load.",
+        "The number of threads that decode and judge events beside the event loop; 0: none. "
+        "Unset: as many as the load needs, up to the number of cores.",
     )
     garrison_quorum_loss_timeout_s: int = _declare_internal_option(
         "garrison.quorum_loss_timeout",

@@ -1,6 +1,6 @@
-"""Moves the memory of detection between this node's analyzers, its disk and the other nodes.
+"""Moves the memory of detection between this node's session, its disk and the other nodes.
 
-    each second    analyzer ─▶ own disk ─▶ the backup node, which is the next trusted node by name
+    each second    session ─▶ own disk ─▶ the backup node, which is the next trusted node by name
     a claim        all trusted nodes release the scope and name their chain; the newest chain is loaded
     a merge        a node that did not answer a claim is asked again, and a newer chain of it is added
 
@@ -34,7 +34,6 @@ from garrison.core.zstd import compress_quickly, decompress_exactly
 from garrison.correlation.messages import (
     SHARED,
     Checkpoint,
-    Command,
     IsHolding,
     Load,
     LoadedScope,
@@ -44,7 +43,7 @@ from garrison.correlation.messages import (
     decode,
     encode,
 )
-from garrison.correlation.ports import ClusterView, SessionPort, ask_analyzers
+from garrison.correlation.ports import ClusterView, SessionPort
 from garrison.correlation.store import PAGE_BYTES, PAGE_ROWS, CheckpointStore, Head, Number, Row
 
 CLAIM_TIMEOUT_S, BACKLOG_TIMEOUT_S = 1.5, 1.0
@@ -168,7 +167,7 @@ class _Chain:
 
 
 class MemorySync:
-    """The scopes that this node's analyzers have loaded, and the checkpoints on its disk."""
+    """The scopes that this node's session has loaded, and the checkpoints on its disk."""
 
     def __init__(
         self, link: ClusterLink, view: ClusterView, session: SessionPort, store: CheckpointStore, clock: Clock
@@ -212,33 +211,6 @@ class MemorySync:
             return []
         return [node for node in self._view.list_reporting_nodes() if node in self._missed]
 
-    def forget_scopes(self, is_lost: Callable[[str], bool]) -> list[str]:
-        """Note that no analyzer has the memory of some scopes any more. Return those that this node owned."""
-        lost = list(filter(is_lost, self.owned))
-        for scope in lost:
-            del self.owned[scope]
-        self.visited = set(filterfalse(is_lost, self.visited))
-        return lost
-
-    def _group_by_analyzer(self, scopes: Iterable[str]) -> dict[int, list[str]]:
-        groups: dict[int, list[str]] = defaultdict(list)
-        for scope in scopes:
-            groups[self._session.find_analyzer(scope)].append(scope)
-        return groups
-
-    async def _execute(self, command: Command[T], analyzer: int) -> T | None:
-        """Return None if the analyzer has ended. Its scopes are forgotten then, and the main process claims them."""
-        try:
-            return await self._session.execute(command, analyzer)
-        except GarrisonError as error:
-            log.debug("The analyzer %d is unavailable: %s", analyzer, error)
-            return None
-
-    async def _load(self, groups: dict[int, list[str]], chains: dict[str, list[Row]], template: Load) -> None:
-        for analyzer, scopes in groups.items():
-            for command in self._build_loads(scopes, chains):
-                await self._execute(replace(template, scopes=command.scopes), analyzer)
-
     def is_claimed(self, scope: str) -> bool:
         """Return True if this node owns the scope, or is claiming it."""
         return scope in self.owned or scope in self.claiming
@@ -262,7 +234,7 @@ class MemorySync:
     # -- claims
 
     async def claim(self, scopes: Sequence[str], term: int = 0) -> None:
-        """Load the newest memory of these scopes into their analyzers."""
+        """Load the newest memory of these scopes into the session."""
         own_name = self._link.node_name
         owned = {scope for scope in scopes if self.should_own(scope)}
         former_nodes = {scope: self._view.get_former_node(scope) for scope in owned}
@@ -300,9 +272,9 @@ class MemorySync:
             self.visited -= owned
             if SHARED in owned:
                 self.term, self.durable = term, {}
-            groups = self._group_by_analyzer(scope for scope in scopes if scope != SHARED or scope in owned)
+            wanted = [scope for scope in scopes if scope != SHARED or scope in owned]
             await self._append(adopted, {row.scope for row in adopted})
-            await self._load(groups, chains, Load([], term))
+            await self._load(wanted, chains, Load([], term))
 
     def _has_all_chains(self, answered: set[str]) -> bool:
         """Return True if each trusted node or its backup node has answered."""
@@ -363,7 +335,7 @@ class MemorySync:
                 for scope, rows in fetched.items()
                 if self.owned.get(scope) is chains[scope] and _rank(rows[-1]) > chains[scope].loaded
             ]
-            await self._load(self._group_by_analyzer(scopes), fetched, Load([], is_rewritten=True))
+            await self._load(scopes, fetched, Load([], is_rewritten=True))
             for scope in scopes:
                 chains[scope].loaded = _rank(fetched[scope][-1])
                 self._report_incomplete(chains[scope])
@@ -417,7 +389,7 @@ class MemorySync:
         return [row for row in self._unstored if row.scope in wanted]
 
     async def _fetch_own(self, scopes: list[str]) -> list[Row]:
-        """Return the chains that `_read_own_heads` names. An agent that changes its analyzer needs their ends."""
+        """Return the chains that `_read_own_heads` names. An agent that returns needs their unstored ends."""
         unstored = self._list_unstored(scopes)
         rows = await self._fetch(self._link.node_name, list(filterfalse(self._obsolete.__contains__, scopes)))
         ends = {row.scope: _rank(row) for row in rows}
@@ -504,6 +476,10 @@ class MemorySync:
                 ]
         raise PeerError("too many pages of checkpoints")
 
+    async def _load(self, scopes: list[str], chains: dict[str, list[Row]], template: Load) -> None:
+        for command in self._build_loads(scopes, chains) if scopes else ():
+            await self._session.execute(replace(template, scopes=command.scopes))
+
     def _build_loads(self, scopes: Sequence[str], chains: dict[str, list[Row]]) -> Iterator[Load]:
         loaded: list[LoadedScope] = []
         size = 0
@@ -567,40 +543,29 @@ class MemorySync:
             await self._session.wait_for_backlog()
             while not self.claiming.isdisjoint(scopes):
                 await self._clock.sleep(HOLDING_POLL_S)
-            for analyzer, agents in self._group_by_analyzer(scopes).items():
-                while await self._execute(IsHolding(agents), analyzer):
-                    await self._clock.sleep(HOLDING_POLL_S)
+            while await self._session.execute(IsHolding(scopes)):
+                await self._clock.sleep(HOLDING_POLL_S)
 
         (await wait_for_first(wait_for_events(), self._clock.sleep(BACKLOG_TIMEOUT_S))).result()
         if released := [scope for scope in scopes if scope in self.owned]:
             await self.save(released)
 
     async def save(self, release: Sequence[str] = ()) -> None:
-        """Store the analyzers' changes; with `release`, those of these scopes, which this node then gives up."""
+        """Store the session's changes; with `release`, those of these scopes, which this node then gives up."""
         async with self._lock:
             if self._replaced != self._store.replaced:  # the file was damaged, and is empty now
-                for analyzer in self._session.list_analyzers():
-                    await self._execute(RewriteAll(), analyzer)
+                await self._session.execute(RewriteAll())
                 self._replaced, self._stored_position, self._copied_positions = self._store.replaced, 0, {}
                 self._uncopied.clear()
             rows: list[Row] = []
             counted: dict[int, int] = {}
-            groups = self._group_by_analyzer(release) or {
-                analyzer: [] for analyzer in self._session.list_analyzers()
-            }
-
-            async def collect(analyzer: int) -> None:
-                nonlocal counted
+            try:
                 for _ in range(MAX_FETCHED_PAGES if release else MAX_SAVES):
-                    if (saved := await self._execute(Save(groups[analyzer]), analyzer)) is None:
-                        break
+                    saved = await self._session.execute(Save(list(release)))
                     rows.extend(self._to_rows(saved.checkpoints))
                     counted = saved.counted or counted
                     if not saved.has_more:
                         break
-
-            try:
-                await ask_analyzers(groups, collect)
             finally:
                 await self._append(rows)
                 for scope in release:

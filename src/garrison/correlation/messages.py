@@ -1,11 +1,11 @@
-"""The commands with which a node's main process drives its analyzer's session, and the reports between nodes. Pure.
+"""The commands with which a node's service drives its session, and the reports between nodes. Pure.
 
 A scope is named by an agent's id, by `000@NODE` for a node's own host, or by SHARED for the counts across agents.
 """
 
 from __future__ import annotations
 
-from typing import Annotated, Any, ClassVar, Generic, TypeVar
+from typing import Annotated, Any, Generic, TypeVar
 
 import msgspec
 from msgspec import Meta, Struct
@@ -16,9 +16,6 @@ from garrison.core.rpc import Count
 from garrison.wire.receipts import MAX_AGE_S
 
 SHARED = "shared"
-
-MAIN = 0
-"""The number of the analyzer in a node's main process. It has all scopes but those of some agents."""
 
 MAX_REPORT_BYTES, MAX_REPORT_ITEMS, MAX_QUESTIONS = 400 << 10, 2_000, 200
 """The contents of one report. The rest follows in the next one."""
@@ -133,10 +130,8 @@ class Receipt(Struct, frozen=True):
 # -- commands
 
 
-class Command(Struct, Generic[R], frozen=True, tag=True):
-    """A command to the session. Its result has the type in brackets, which `result_type` repeats."""
-
-    result_type: ClassVar[Any] = None
+class Command(Struct, Generic[R], frozen=True):
+    """A command to the session. Its result has the type in brackets."""
 
 
 class SessionFigures(Struct, frozen=True):
@@ -170,7 +165,6 @@ class Polled(Struct, frozen=True):
 class Poll(Command[Polled], frozen=True):
     """Runs the session's timers. `may_report` is False while a report is under way."""
 
-    result_type: ClassVar[Any] = Polled
     has_peers: bool
     is_restricted: bool
     may_report: bool
@@ -185,7 +179,6 @@ class Confirm(Command[None], frozen=True):
 class Receive(Command[Receipt], frozen=True):
     """Passes a report to the master's session. A restricted node may report the events of `only_agents` alone."""
 
-    result_type: ClassVar[Any] = Receipt
     node: str
     report: bytes
     only_agents: list[str] | None
@@ -237,21 +230,17 @@ class Saved(Struct, frozen=True):
 class Save(Command[Saved], frozen=True):
     """Takes checkpoints. With `release`, takes those of these scopes only, and then forgets the scopes."""
 
-    result_type: ClassVar[Any] = Saved
     release: list[str] = []
 
 
 class IsHolding(Command[bool], frozen=True):
     """Asks if an event of one of these agents waits."""
 
-    result_type: ClassVar[Any] = bool
     agents: list[str]
 
 
 class TakeUnreported(Command[list[bytes]], frozen=True):
     """Removes some facts that the master may lack, because the node ends. An empty result means that none is left."""
-
-    result_type: ClassVar[Any] = list[bytes]
 
 
 class AddUnreported(Command[None], frozen=True):
@@ -259,8 +248,6 @@ class AddUnreported(Command[None], frozen=True):
 
     items: list[bytes]
 
-
-AnyCommand = TakeUnreported | AddUnreported | RewriteAll | IsHolding | Poll | Confirm | Receive | Load | Save
 
 encode = msgspec.msgpack.Encoder().encode
 

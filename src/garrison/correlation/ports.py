@@ -2,32 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Awaitable, Callable, Collection
 from typing import Protocol, TypeVar
 
-from garrison.correlation.messages import MAIN, Command
+from garrison.correlation.messages import Command
 
 R = TypeVar("R")
 
 
 class SessionPort(Protocol):
-    """The `DetectionSession` of each analyzer of this node. A process that is started again gets a new number."""
+    """The `DetectionSession` of this node, behind the events that are on their way to it."""
 
-    async def execute(self, command: Command[R], analyzer: int = MAIN) -> R:
-        """Return the result of a command. Raises `GarrisonError` if the analyzer has ended."""
-        ...
-
-    def list_analyzers(self) -> list[int]:
-        """Return the numbers of the running analyzers, with MAIN last."""
-        ...
-
-    def find_analyzer(self, scope: str) -> int:
-        """Return the number of the analyzer that gets the events of a scope."""
+    async def execute(self, command: Command[R]) -> R:
+        """Return the result of a command. Only `Receive` raises `GarrisonError`."""
         ...
 
     async def wait_for_backlog(self) -> None:
-        """Return when the sessions have all events that this node has received so far."""
+        """Return when the session has all events that this node has received so far."""
         ...
 
 
@@ -69,13 +59,3 @@ class ClusterView(Protocol):
     def get_agent_name(self, agent_id: str) -> str:
         """Return the agent's name; empty for an unknown agent."""
         ...
-
-
-async def ask_analyzers(numbers: Collection[int], ask: Callable[[int], Awaitable[None]]) -> None:
-    """Await `ask` for all analyzer processes together, and then for MAIN if it is among `numbers`.
-
-    A busy process answers only after its batch, so many of them in turn would take seconds.
-    """
-    await asyncio.gather(*[ask(number) for number in numbers if number != MAIN])
-    if MAIN in numbers:
-        await ask(MAIN)

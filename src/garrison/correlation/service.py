@@ -1,4 +1,4 @@
-"""Drives the sessions of a node's analyzers from its main process, and carries their reports to the master."""
+"""Drives a node's detection session, and carries its reports to the master."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import asyncio
 import logging
 import math
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Coroutine, Iterator
+from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import Annotated, Any
@@ -34,7 +34,6 @@ from garrison.core.tasks import (
 from garrison.correlation.inbox import session_key
 from garrison.correlation.memory_sync import MAX_CLAIMED, MemorySync, NodeRequest
 from garrison.correlation.messages import (
-    MAIN,
     MAX_REPORT_ITEMS,
     SHARED,
     AddUnreported,
@@ -48,7 +47,7 @@ from garrison.correlation.messages import (
     decode,
     encode,
 )
-from garrison.correlation.ports import ClusterView, SessionPort, ask_analyzers
+from garrison.correlation.ports import ClusterView, SessionPort
 from garrison.correlation.session import IDLE_POLL_S, NOT_COUNTING
 from garrison.correlation.store import CheckpointStore
 
@@ -60,9 +59,6 @@ MAX_PREFETCHED = 200
 
 MAX_CLAIMS_AT_ONCE = 2
 """Claims that are under way. Further agents gather into larger batches meanwhile."""
-
-MOVE_CLAIMS_S = 0.5
-"""Time for which events are held back, so that analyzers can load the memory of the agents that they have got."""
 
 MERGE_INTERVAL_S = 2.0
 """Time between two tries to fetch the memory that a claim could not get."""
@@ -113,7 +109,7 @@ class ReportFacts(NodeRequest[Receipt], frozen=True):
 
 
 class CorrelationService:
-    """The main process's part of the cluster's detection. Register it and its `memory` with the dispatcher."""
+    """A node's part of the cluster's detection. Register it and its `memory` with the dispatcher."""
 
     def __init__(
         self,
@@ -136,9 +132,7 @@ class CorrelationService:
         self.memory = MemorySync(link, view, session, store, clock)
         self._wakeup = Wakeup()
         self._tasks = TaskSet("correlation")
-        self._polled: dict[int, Polled] = {}
-        """The last result of each analyzer's poll."""
-        self._is_alone = self._is_moving = False
+        self._is_alone = False
         self._claims: dict[str, None] = {}
         self._connected: dict[str, None] = {}
         """Agents that have connected to this node, and whose memory may not be loaded yet."""
@@ -150,8 +144,8 @@ class CorrelationService:
         self._is_ending = False
         self._swept_at = self._copied_at = self._merged_at = clock.monotonic()
         self._reported_at = -math.inf
-        self._totals: dict[int, dict[str, int]] = {}
-        """The losses so far of each session, and those of this service under 0."""
+        self._totals: dict[str, int] = {}
+        """The losses so far of the session and of this service, by kind."""
         self._losses: dict[str, tuple[int, float]] = {}
 
     def wake(self) -> None:
@@ -192,8 +186,7 @@ class CorrelationService:
             while not stop.is_set():
                 self._wakeup.clear()
                 polled_at = self._clock.monotonic()
-                await self._poll()
-                idle_s = min([IDLE_POLL_S, *(polled.idle_s for polled in self._polled.values())])
+                idle_s = min(IDLE_POLL_S, (await self._poll()).idle_s)
                 await self._wakeup.wait(stop, self._clock.start_timer(idle_s))
                 if (pause_s := polled_at + MIN_POLL_S - self._clock.monotonic()) > 0:
                     await sleep_or_stop(self._clock, pause_s, stop)
@@ -206,21 +199,17 @@ class CorrelationService:
         """Pass on the last facts and checkpoints, so that an orderly end loses nothing. `run` must still be running."""
         finished = await wait_for_first(self._hand_over(), self._clock.sleep(FINISH_TIMEOUT_S))
         if not finished.result():
-            log.warning(
-                "The last counts may not be saved: a disk, an analyzer or another node does not answer."
-            )
+            log.warning("The last counts may not be saved: a disk or another node does not answer.")
 
     async def _hand_over(self) -> bool:
         """Return False if the disk is unavailable."""
         await wait_for_first(self._session.wait_for_backlog(), self._clock.sleep(FINISH_TIMEOUT_S / 4))
         self._is_ending, deadline = True, self._clock.monotonic() + FINISH_TIMEOUT_S / 4
-        await self._poll()
-        while self._clock.monotonic() < deadline and any(
-            polled.is_waiting and not polled.is_alone for polled in self._polled.values()
-        ):
+        polled = await self._poll()
+        while self._clock.monotonic() < deadline and polled.is_waiting and not polled.is_alone:
             await self._clock.sleep(MIN_POLL_S)
-            await self._poll()
-        is_stored = await self._store_unreported_facts()
+            polled = await self._poll()
+        is_stored = not (polled.is_waiting or polled.is_alone) or await self._store_unreported_facts()
         await self.memory.save([SHARED])
         await self.memory.save()
         await self.memory.copy()
@@ -234,11 +223,8 @@ class CorrelationService:
             return True
         batches: list[list[bytes]] = []
         try:
-            for analyzer in [
-                analyzer for analyzer, polled in self._polled.items() if polled.is_waiting or polled.is_alone
-            ]:
-                while batch := await self._session.execute(TakeUnreported(), analyzer):
-                    batches.append(batch)
+            while batch := await self._session.execute(TakeUnreported()):
+                batches.append(batch)
             if batches:
                 await asyncio.to_thread(make_folder, self._unreported.parent)
                 await asyncio.to_thread(write_atomic, self._unreported, encode(batches))
@@ -260,76 +246,23 @@ class CorrelationService:
         with suppress(OSError):  # the master drops a repeated fact
             await asyncio.to_thread(self._unreported.unlink)
 
-    # -- agents that change their analyzer
-
-    def forget_scopes(self, is_lost: Callable[[str], bool]) -> None:
-        """Note that an analyzer has ended with the memory of these scopes. Their next analyzer claims them."""
-        self._connected |= dict.fromkeys(filter(str.isdigit, self.memory.forget_scopes(is_lost)))
-
-    @asynccontextmanager
-    async def release_scopes(self, is_moved: Callable[[str], bool]) -> AsyncIterator[None]:
-        """Save these scopes and let their analyzers forget them. The block may give them to other analyzers.
-
-        The analyzers must get no events meanwhile. The next ones load the scopes before this call ends, because a
-        claim takes fifty times longer while events keep the event loop busy.
-        """
-        self._is_moving = True
-        try:
-            while self._busy["claim"]:
-                await self._clock.sleep(MIN_POLL_S)
-            await self._poll()  # brings the scopes that an analyzer still waits for
-            moved = list(filter(is_moved, {*self.memory.owned, *self.memory.visited, *self._claims}))
-            for batch in _split(moved):
-                await self.memory.save(batch)
-            self._connected |= dict.fromkeys(moved)
-            yield
-            await self._claim_connected_agents()
-        finally:
-            self._is_moving = False
-            self.wake()
-
-    async def _claim_connected_agents(self) -> None:
-        """Claim for at most MOVE_CLAIMS_S. A claim that takes longer goes on, and the rest waits for its events."""
-        deadline = self._clock.monotonic() + MOVE_CLAIMS_S
-        while self._clock.monotonic() < deadline:
-            if not self._busy["claim"]:
-                if not (batch := self._reserve_connected_agents(MAX_CLAIMED)):
-                    return
-                self._start("claim", self._claim(batch))
-            await self._clock.sleep(MIN_POLL_S)
-
-    def has_unreported_facts(self, analyzer: int) -> bool:
-        """Return True if the master lacked facts of this analyzer at its last poll."""
-        polled = self._polled.get(analyzer)
-        return polled is not None and polled.is_waiting
-
     # -- polling
 
-    async def _poll(self) -> None:
+    async def _poll(self) -> Polled:
         async with self._polling:
-            analyzers, is_restricted = self._session.list_analyzers(), self._view.is_restricted()
-            has_peers = len(analyzers) > 1 or bool(self._view.list_reporting_nodes())
-            results: dict[int, Polled] = {}
-
-            async def poll(analyzer: int) -> None:
-                command = Poll(has_peers, is_restricted, not self._busy[f"report {analyzer}"])
-                with suppress(GarrisonError):  # it has ended, and the log says so
-                    results[analyzer] = await self._session.execute(command, analyzer)
-
-            await ask_analyzers(analyzers, poll)
-        self._polled = results
-        is_alone = any(polled.is_alone for polled in results.values())
-        if is_alone and not self._is_alone:
+            has_peers = bool(self._view.list_reporting_nodes())
+            polled = await self._session.execute(
+                Poll(has_peers, self._view.is_restricted(), not self._busy["report"])
+            )
+        if polled.is_alone and not self._is_alone:
             log.warning("The master does not answer, so this node counts across agents alone.")
-        elif self._is_alone and not is_alone:
+        elif self._is_alone and not polled.is_alone:
             log.info("Counts across agents are shared again.")
-        self._is_alone = is_alone
-        totals = {polled.session: asdict(polled.figures) for polled in results.values()}
-        self._record_losses(totals | {0: self._list_own_losses()})
-        for analyzer, polled in results.items():
-            self._claims |= dict.fromkeys(polled.claims)
-            if polled.report:
-                self._start(f"report {analyzer}", self._send_report(analyzer, polled))
+        self._is_alone = polled.is_alone
+        self._record_losses(asdict(polled.figures) | self._list_own_losses())
+        self._claims |= dict.fromkeys(polled.claims)
+        if polled.report:
+            self._start("report", self._send_report(polled))
         self._start_moves()
         if (
             not self._is_ending
@@ -337,16 +270,15 @@ class CorrelationService:
             and not self._busy["role"]
         ):
             self._start("role", self._change_role())
+        return polled
 
     def _start(self, kind: str, work: Coroutine[Any, Any, None]) -> None:
         async def run() -> None:
             try:
                 await work
-            except GarrisonError as error:
-                log.debug("An analyzer is unavailable for %s: %s", kind, error)
             finally:
                 self._busy[kind] -= 1
-                if not kind.startswith("report"):  # the session knows when the next one is due
+                if kind != "report":  # the session knows when the next one is due
                     self.wake()
 
         self._busy[kind] += 1
@@ -362,7 +294,7 @@ class CorrelationService:
         self._claims |= {
             agent: None for agent in moved if agent in memory.visited and memory.should_own(agent)
         }
-        while self._claims and self._busy["claim"] < MAX_CLAIMS_AT_ONCE and not self._is_moving:
+        while self._claims and self._busy["claim"] < MAX_CLAIMS_AT_ONCE:
             batch = list(islice(self._claims, MAX_CLAIMED))
             for scope in batch:
                 del self._claims[scope]
@@ -387,9 +319,6 @@ class CorrelationService:
         finally:
             self.memory.claiming.difference_update(scopes)
         self._moved.update(scopes)  # their status may have changed meanwhile
-        for scope in scopes:
-            if scope not in self.memory.owned and scope not in self.memory.visited:
-                self._claims[scope] = None  # its analyzer has ended, and the next one may wait for it
 
     async def _change_role(self) -> None:
         if SHARED in self.memory.owned:
@@ -416,22 +345,19 @@ class CorrelationService:
 
     # -- reports
 
-    async def _send_report(self, analyzer: int, polled: Polled) -> None:
+    async def _send_report(self, polled: Polled) -> None:
         master = self._view.get_master()
-        is_local = master == self._link.node_name
-        if master is None or (is_local and analyzer == MAIN):
+        if master is None or master == self._link.node_name:
             return
         request = ReportFacts(
             self._link.node_name, self._view.is_restricted(), polled.session, polled.agents, polled.report
         )
         try:
-            receipt = await (
-                self._receive_report(request) if is_local else call_node(self._link, master, request)
-            )
+            receipt = await call_node(self._link, master, request)
         except GarrisonError as error:
             log.debug("The master did not take a report: %s", error)
             return
-        await self._session.execute(Confirm(receipt), analyzer)
+        await self._session.execute(Confirm(receipt))
 
     @handler
     async def _receive_report(self, request: ReportFacts) -> Receipt:
@@ -458,16 +384,15 @@ class CorrelationService:
             "replaced_stores": self._store.replaced + self._lost_files,
         }
 
-    def _record_losses(self, totals: dict[int, dict[str, int]]) -> None:
+    def _record_losses(self, totals: dict[str, int]) -> None:
         now = self._clock.monotonic()
-        for source, figures in totals.items():
-            for kind, total in figures.items():
-                if total and (increase := total - self._totals.get(source, {}).get(kind, 0)) > 0:
-                    count, lost_at = self._losses.get(kind, (0, now))
-                    if not count or now - lost_at > PROBLEM_SHOWN_S:
-                        count = 0
-                        log.warning("%s", LOSSES[kind].format(increase))
-                    self._losses[kind] = (count + increase, now)
+        for kind, total in totals.items():
+            if (increase := total - self._totals.get(kind, 0)) > 0:
+                count, lost_at = self._losses.get(kind, (0, now))
+                if not count or now - lost_at > PROBLEM_SHOWN_S:
+                    count = 0
+                    log.warning("%s", LOSSES[kind].format(increase))
+                self._losses[kind] = (count + increase, now)
         self._totals = totals
 
     def list_problems(self) -> Iterator[str]:

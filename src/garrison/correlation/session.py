@@ -56,7 +56,7 @@ MAX_HELD_EVENTS = 20_000
 """Events that wait. With more, the session goes on without what they wait for."""
 
 MAX_SAVED_BYTES, MAX_CLAIMS = 256 << 10, 10_000
-"""Checkpoints and claims in the result of one command, which must fit into a frame between processes."""
+"""Checkpoints and claims in the result of one command."""
 
 STEP_ENTRIES = 20_000
 """Entries in one step of loading a scope, which takes some tens of milliseconds."""
@@ -140,7 +140,7 @@ class DetectionSession:
     # -- events
 
     def expect_replay(self) -> None:
-        """Test the events that have arrived until now against the checkpoints, because another analyzer had them."""
+        """Test the events that have arrived until now against the checkpoints, because the last run had them."""
         self._core.expect_replay(self._clock.now().timestamp())
 
     def evaluate(self, position: int, arrivals: Iterable[Arrival]) -> Verdicts:

@@ -165,7 +165,7 @@ class MasterFailoverDemo:
             os.kill(pid, signal.SIGKILL)
 
         def is_home_deleted() -> bool:
-            shutil.rmtree(home, ignore_errors=True)  # the node's analyzers may write a last file
+            shutil.rmtree(home, ignore_errors=True)  # the node's children may write a last file
             return not home.exists()
 
         took = self.stage.wait_until(f"{home} is deleted", is_home_deleted)

@@ -20,10 +20,10 @@ from garrison.core.limits.pending_connections import GUARANTEED_BUFFER_BYTES, Pe
 from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import TaskSet
 from garrison.ingest.connection_table import ConnectionTable
-from garrison.ingest.counter_store import AgentCounters, CounterStore
+from garrison.ingest.counter_store import AgentCounters
 from garrison.ingest.handover import AgentHandover
 from garrison.ingest.listener import compute_max_agent_connections, raise_file_limit_and_get_max_connections
-from garrison.ingest.ports import AgentClaims, AgentServerDependencies
+from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.protocol.effects import AdmitAgent, Effect, FindAgent
 from garrison.ingest.status_reporter import StatusReporter
 from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
@@ -48,7 +48,7 @@ CLAIM_TIMEOUT_S = 2.0
 """Timeout for the response of the node to which the agent was last connected."""
 
 RELEASE_TIMEOUT_S = 4.5
-"""Time for another node or process to check the agent's former connection."""
+"""Time for another node to check the agent's former connection."""
 
 RETRY_INTERVAL_S = 0.5
 
@@ -70,7 +70,6 @@ class AgentAdmission:
         deps: AgentServerDependencies,
         options: InternalOptions,
         connections: ConnectionTable[Peer],
-        sent_counters: CounterStore,
         counters: AgentCounters,
         reports: StatusReporter,
         handover: AgentHandover,
@@ -80,7 +79,6 @@ class AgentAdmission:
         self._deps = deps
         self._options = options
         self._connections = connections
-        self._sent_counters = sent_counters
         self._counters = counters
         self._reports = reports
         self._handover = handover
@@ -270,11 +268,6 @@ class AgentAdmission:
             self._handover.drain_and_close(replaced)
         if stays and isinstance(peer, TcpPeer):
             self._unidentified.remove(peer)
-        if stays and self._deps.claims is not None:
-            self._run_handshake_step_in_task(
-                peer, self._claim_agent(peer, agent.id, self._deps.claims), "bind"
-            )
-            return []
         holder = self._connections.get_connection(agent.id)
         if not stays and not is_old_connection_checked and holder is not None and holder.session.is_greeted:
             self._run_handshake_step_in_task(
@@ -312,7 +305,7 @@ class AgentAdmission:
     async def _wait_until_agent_is_released(
         self, peer: Peer, is_taken: Callable[[], Awaitable[bool]]
     ) -> bool:
-        """Wait until no other node or process has a live connection of the agent.
+        """Wait until no other node has a live connection of the agent.
 
         Return False after RELEASE_TIMEOUT_S, or if `peer` closes.
         """
@@ -326,34 +319,6 @@ class AgentAdmission:
             finally:
                 self._pending_handshakes += 1
         return True
-
-    async def _claim_agent(self, peer: Peer, agent_id: str, claims: AgentClaims) -> None:
-        """Claim the agent for this process, so that no other process of the node serves it.
-
-        Pass the result to the connection's session.
-        """
-        refusal: str | None = None
-
-        async def is_taken() -> bool:
-            nonlocal refusal
-            refusal = await claims.claim(agent_id)
-            return refusal == ""
-
-        await self._wait_until_agent_is_released(peer, is_taken)
-        session = peer.session
-        if session.closed or self._connections.get_connection(agent_id) is not peer:
-            if refusal is None and self._connections.get_connection(agent_id) is None:
-                claims.release_claim(agent_id, None)
-            return
-        self._sent_counters.skip_counters_of_other_processes()
-        if refusal:
-            self._host.perform_effects(peer, session.refuse_binding(refusal))
-        else:
-            if refusal is None:
-                self._host.intake.journal_messages_read_before_bind(peer)
-            self._host.perform_effects(
-                peer, session.on_bind_result(refusal is None, self._host.now(), self._host.unix_time())
-            )
 
     def start_admission_after_hello(self, peer: Peer, hello: AdmitAgent) -> None:
         """Start a task that admits the agent once its previous node has released it.

@@ -4,18 +4,14 @@ It stores the counters of this node's sent messages and, if replay checks are en
 
 Wazuh writes its counter file after every message that it sends. This node reserves a block of counters at a time: the
 file holds the last pair of the block, so that a node that crashes continues after it. Counters may skip but never repeat.
-The agents' counters are written once per second. The processes of one node share the files: each reserves its own
-blocks under a lock.
+The agents' counters are written once per second.
 Source: docs/protocol/agent-channel.md 3.6.
 """
 
 from __future__ import annotations
 
-import contextlib
-import fcntl
 import logging
 import os
-from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path
 
@@ -34,25 +30,12 @@ log = logging.getLogger(__name__)
 
 
 class CounterStore:
-    """Issues and persists the counters for the messages that this node sends to agents.
+    """Issues and persists the counters for the messages that this node sends to agents."""
 
-    With `is_shared`, other processes reserve blocks of counters in the same file.
-    """
-
-    def __init__(self, path: Path, *, is_shared: bool = False) -> None:
+    def __init__(self, path: Path) -> None:
         self._path = path
-        self._is_shared = is_shared
-        self._pair = self._load_counters()
-        self._end = self._pair
+        self._pair = _read_counters(path) or START
         self._left = 0
-
-    def skip_counters_of_other_processes(self) -> None:
-        """Ensure that the next message counters are higher than any that another process of this node has used.
-
-        Call this when an agent connects, because that process may have served the agent before.
-        """
-        if self._is_shared and self._left and self._load_counters() != self._end:
-            self._left = 0
 
     def next_counters(self) -> Counters:
         """Return the (global, local) counter pair for the next sent message.
@@ -65,19 +48,9 @@ class CounterStore:
         self._pair = self._pair.next()
         return self._pair
 
-    def _load_counters(self) -> Counters:
-        return _read_counters(self._path) or START
-
     def _reserve_counter_block(self) -> None:
         self._left = COUNTER_BLOCK_SIZE
-        if not self._is_shared:
-            self._end = _counters_after_block(self._pair)
-            _write_counters(self._path, self._end)
-            return
-        with _lock_counter_file(self._path):
-            self._pair = max(self._pair, self._load_counters())
-            self._end = _counters_after_block(self._pair)
-            _write_counters(self._path, self._end)
+        _write_counters(self._path, _counters_after_block(self._pair))
 
 
 def _counters_after_block(pair: Counters) -> Counters:
@@ -86,47 +59,19 @@ def _counters_after_block(pair: Counters) -> Counters:
     return Counters((pair.global_ + steps // LOCAL_END) % WRAP, steps % LOCAL_END + 1)
 
 
-@contextlib.contextmanager
-def _lock_counter_file(path: Path) -> Iterator[None]:
-    """Lock the counter file against other processes.
-
-    If the lock file cannot be opened, log an error and continue without a lock.
-    """
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        descriptor = os.open(
-            path.with_name(f".{path.name}.lock"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o640
-        )
-    except OSError as error:
-        log.error("(1103): Could not open file '%s' due to [(%s)-(%s)].", path, error.errno, error.strerror)
-        yield
-        return
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(descriptor)
-
-
 class ReceivedCounterStore:
     """Stores the last message counters of each agent, so that `remoted.verify_msg_id` detects replayed messages on any
     connection.
-
-    With `is_shared`, other processes of the node also write these counters, because an agent may reconnect to any of
-    them.
     """
 
-    def __init__(self, folder: Path, *, is_shared: bool = False) -> None:
+    def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self._is_shared = is_shared
         self._pairs: dict[str, Counters] = {}
         self._unwritten: set[str] = set()
 
     def last_counters(self, agent_id: str) -> Counters | None:
         """Return the counters of the agent's last message, or None before its first message."""
-        if self._is_shared and (written := _read_counters(self._folder / agent_id)) is not None:
-            self._pairs[agent_id] = max(written, self._pairs.get(agent_id, written))
-        elif agent_id not in self._pairs and (pair := _read_counters(self._folder / agent_id)) is not None:
+        if agent_id not in self._pairs and (pair := _read_counters(self._folder / agent_id)) is not None:
             self._pairs[agent_id] = pair
         return self._pairs.get(agent_id)
 
@@ -137,7 +82,7 @@ class ReceivedCounterStore:
             self._unwritten.add(agent_id)
 
     def record_counters_if_higher(self, agent_id: str, counters: Counters) -> None:
-        """Record an agent's message counters, unless higher ones are known, for example from another process."""
+        """Record an agent's message counters, unless higher ones are known."""
         self.record_counters(agent_id, max(counters, self._pairs.get(agent_id, counters)))
 
     def delete_counters(self, agent_id: str) -> None:
@@ -183,13 +128,8 @@ class AgentCounters:
     def record_counters_of_connection(self, peer: Peer) -> None:
         """Record the counters of the last message that arrived on this connection."""
         session = peer.session
-        if session.agent is not None and session.counters is not None:
-            self.record_counters(session.agent.id, session.counters)
-
-    def record_counters(self, agent_id: str, counters: Counters) -> None:
-        """Record message counters that the agent sent to this or another process of this node."""
-        if self._store is not None:
-            self._store.record_counters_if_higher(agent_id, counters)
+        if self._store is not None and session.agent is not None and session.counters is not None:
+            self._store.record_counters_if_higher(session.agent.id, session.counters)
 
     def delete_counters(self, agent_id: str) -> None:
         """Delete the stored message counters of a removed agent."""

@@ -314,8 +314,6 @@ class AgentHandover:
             statuses = self._deps.statuses
             record = statuses.record_sent_away if peer in self._moved else statuses.record_lost
             record(agent_id, self._reports.session_name(peer))
-        if self._deps.claims is not None:
-            self._deps.claims.release_claim(agent_id, self._counters.last_counters(agent_id))
 
     def _close_dead_connection(self, agent_id: str, peer: Peer) -> None:
         """Close a connection that failed its liveness check, so that the agent can reconnect."""

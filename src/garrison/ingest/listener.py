@@ -26,14 +26,19 @@ UDP_RECEIVE_BYTES = 4 * 1024 * 1024
 """Size of the kernel's receive buffer for the UDP socket, which absorbs bursts of datagrams."""
 
 
-def raise_file_limit_and_get_max_connections() -> int:
-    """Raise the soft limit of open files to the hard limit, and return the number of connections that it allows."""
+def raise_file_limit() -> int:
+    """Raise the soft limit of open files to the hard limit, and return the limit that holds now."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:
         with contextlib.suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
             soft = hard
-    return max(64, soft - RESERVED_FILES)
+    return soft
+
+
+def raise_file_limit_and_get_max_connections() -> int:
+    """Raise the limit of open files, and return the number of connections that it allows."""
+    return max(64, raise_file_limit() - RESERVED_FILES)
 
 
 def compute_max_agent_connections(connection_limit: int) -> int:
@@ -42,23 +47,14 @@ def compute_max_agent_connections(connection_limit: int) -> int:
 
 
 def open_listening_socket(
-    config: RemoteConfig,
-    options: InternalOptions,
-    socket_type: socket.SocketKind,
-    *,
-    reuse_port: bool = False,
+    config: RemoteConfig, options: InternalOptions, socket_type: socket.SocketKind
 ) -> socket.socket:
-    """Return a TCP or UDP socket bound to the configured address. Raises `ConfigError` 1206 if the port is in use.
-
-    With `reuse_port` several processes share the port.
-    """
+    """Return a TCP or UDP socket bound to the configured address. Raises `ConfigError` 1206 if the port is in use."""
     address = config.local_ip or wildcard_address(ipv6=config.ipv6)
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     sock = socket.socket(family, socket_type)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        if reuse_port:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         if family == socket.AF_INET6:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         if socket_type == socket.SOCK_STREAM:
@@ -90,12 +86,11 @@ def _enable_tcp_keepalive(sock: socket.socket, options: InternalOptions) -> None
 
 
 class AgentPort:
-    """The listening sockets of one secure `<remote>` block. With `reuse_port` several processes share its port."""
+    """The listening sockets of one secure `<remote>` block."""
 
-    def __init__(self, config: RemoteConfig, options: InternalOptions, *, reuse_port: bool) -> None:
+    def __init__(self, config: RemoteConfig, options: InternalOptions) -> None:
         self._config = config
         self._options = options
-        self._reuse_port = reuse_port
         self._server: asyncio.Server | None = None
         self.datagrams: UdpPeers | None = None
         self.is_open = asyncio.Event()
@@ -118,7 +113,7 @@ class AgentPort:
             self.datagrams = UdpPeers(host, sock)
 
     def _open_socket(self, socket_type: socket.SocketKind) -> socket.socket:
-        return open_listening_socket(self._config, self._options, socket_type, reuse_port=self._reuse_port)
+        return open_listening_socket(self._config, self._options, socket_type)
 
     def stop_accepting(self) -> None:
         """Stop accepting TCP connections. UDP datagrams are still received."""

@@ -16,7 +16,7 @@ from garrison.core.limits.budget import Budget
 from garrison.core.rpc import Count
 from garrison.ingest.wal import WriteAheadLog
 from garrison.registry.model import Agent
-from garrison.wire.counters import Counters
+from garrison.wire.agent_message import PONG
 from garrison.wire.keepalive import Keepalive
 
 
@@ -160,25 +160,6 @@ class ClusterRequests(Protocol):
         ...
 
 
-class AgentClaims(Protocol):
-    """Assigns each agent to one process, when several processes share the agents of a node."""
-
-    async def claim(self, agent_id: str) -> str | None:
-        """Claim the agent for this process, and return None on success.
-
-        Return an empty string if the agent has a recently active connection to another process. Any other string is
-        the reason why the node refuses the agent.
-        """
-        ...
-
-    def release_claim(self, agent_id: str, counters: Counters | None) -> None:
-        """Release this process's claim on an agent.
-
-        `counters` are the agent's last message counters, if counters are checked.
-        """
-        ...
-
-
 class EventSink(Protocol):
     """Receives agent events in order.
 
@@ -198,8 +179,6 @@ class EventSink(Protocol):
 
 
 async def _respond_to_probe_with_pong(probe: bytes) -> bytes:
-    from garrison.wire.agent_message import PONG  # not above, because analyzers need no ciphers
-
     return PONG
 
 
@@ -215,9 +194,6 @@ class AgentServerDependencies:
     clock: Clock
     entropy: Entropy
     counter_file: Path
-    claims: AgentClaims | None = None
-    """Set when several processes share the agents of a node."""
-
     count: Callable[[int], None] = lambda total: None
     """Callback that gets the total number of received events after each read, so that the count stays correct if the
     process is killed.
@@ -229,7 +205,7 @@ class AgentServerDependencies:
     after_written: AfterWritten = lambda callback: None
 
     node_budget: Budget = field(default_factory=Budget)
-    """This server's share of the node's event rate limit, `<limits><eps>`."""
+    """The node's event rate limit, `<limits><eps>`."""
 
     answer_probe: Callable[[bytes], Awaitable[bytes]] = _respond_to_probe_with_pong
     """Builds this node's response to a probe that asks for the node's name (`wire.node_probe`)."""

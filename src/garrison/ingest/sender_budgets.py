@@ -30,9 +30,9 @@ MAX_NAMED = 5
 """Maximum number of senders that one status message lists by name. It only counts the others."""
 
 
-def make_node_rate_limit(limit: EpsLimit, share_count: int = 1) -> Budget:
-    """Return the node's event rate limit from `<limits><eps>`, divided by `share_count`."""
-    return Budget(limit.maximum / share_count, 0, limit.timeframe_s)
+def make_node_rate_limit(limit: EpsLimit) -> Budget:
+    """Return the node's event rate limit from `<limits><eps>`."""
+    return Budget(limit.maximum, 0, limit.timeframe_s)
 
 
 class SenderBudgets:

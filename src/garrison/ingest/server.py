@@ -23,25 +23,17 @@ from garrison.ingest.listener import AgentPort
 from garrison.ingest.ports import AgentServerDependencies, AgentTraffic, IntakeReport
 from garrison.ingest.session_driver import SessionDriver
 from garrison.registry.model import Agent
-from garrison.wire.counters import Counters
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class AgentServer:
-    """Serves the agents of one secure `<remote>` block. With `reuse_port` several processes share its port."""
+    """Serves the agents of one secure `<remote>` block."""
 
-    def __init__(
-        self,
-        config: RemoteConfig,
-        options: InternalOptions,
-        deps: AgentServerDependencies,
-        *,
-        reuse_port: bool = False,
-    ) -> None:
+    def __init__(self, config: RemoteConfig, options: InternalOptions, deps: AgentServerDependencies) -> None:
         self._config = config
         self._deps = deps
-        self._port = AgentPort(config, options, reuse_port=reuse_port)
+        self._port = AgentPort(config, options)
         self.driver = SessionDriver(config, options, deps, self._port)
         self._handover = self.driver.handover
         self.listening = self._port.is_open
@@ -65,9 +57,12 @@ class AgentServer:
     async def _listen(self) -> None:
         await self._port.open(self.driver)
         protocols = ",".join(protocol.upper() for protocol in sorted(self._config.protocols))
-        if protocols:  # only one acceptor takes datagrams
-            text = "Listening on port %d/%s (secure). Up to %d agents."
-            log.info(text, self._config.port, protocols, self.max_agents())
+        log.info(
+            "Listening on port %d/%s (secure). Up to %d agents.",
+            self._config.port,
+            protocols,
+            self.max_agents(),
+        )
         self.listening.set()
 
     async def _run_periodic_maintenance(self) -> None:
@@ -192,11 +187,3 @@ class AgentServer:
         """Return the numbers of messages received on the agent's connection, or None if it is not connected."""
         peer = self.driver.connections.get_connection(agent_id)
         return None if peer is None else peer.session.messages.get_message_counts()
-
-    def last_counters(self, agent_id: str) -> Counters | None:
-        """Return the counters of the agent's last message, or None if they are unknown or counters are not checked."""
-        return (
-            self.driver.counters.last_counters(agent_id)
-            if self._deps.keys.agent(agent_id) is not None
-            else None
-        )

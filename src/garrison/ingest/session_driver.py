@@ -61,15 +61,12 @@ class SessionDriver:
         self.dropped = Counter(
             {"agent_datagrams": 0, "refused_datagrams": 0, "messages_to_agents": 0, "invalid_events": 0}
         )
-        is_shared = deps.claims is not None
-        self._sent_counters = CounterStore(deps.counter_file, is_shared=is_shared)
+        self._sent_counters = CounterStore(deps.counter_file)
         self.task_set = TaskSet("channel")
         self.requests = AgentRequests(options, deps.clock, deps.entropy)
         self.connections: ConnectionTable[Peer] = ConnectionTable(config.connection_overtake_time_s)
         self.counters = AgentCounters(
-            ReceivedCounterStore(deps.counter_file.parent, is_shared=is_shared)
-            if options.remoted_verify_msg_id
-            else None,
+            ReceivedCounterStore(deps.counter_file.parent) if options.remoted_verify_msg_id else None,
             self.connections,
             is_each_checked=self.rules.verify_counters,
         )
@@ -95,7 +92,6 @@ class SessionDriver:
             deps,
             options,
             self.connections,
-            self._sent_counters,
             self.counters,
             self.reports,
             self.handover,

@@ -1,4 +1,4 @@
-"""Assembles event analysis and alert writing, in the main process and its analyzer processes."""
+"""Assembles event analysis and alert writing."""
 
 from __future__ import annotations
 
@@ -18,13 +18,11 @@ from garrison.core.errors import RuleError
 from garrison.node.context import NodeContext
 from garrison.pipeline.alert_context import build_alert_context
 from garrison.pipeline.alert_tap import AlertTap
-from garrison.pipeline.analyzer_group import AnalyzerGroup
 from garrison.pipeline.event_counts_store import AGENTLESS, WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.listeners import AnalysisListeners
 from garrison.pipeline.response_orders import ActiveResponseTrigger
 from garrison.pipeline.ruleset_reloader import RulesetReloader
-from garrison.processes.analyzer.pool import AnalyzerPool
 from garrison.registry.statuses.store import AgentStatusTable
 
 
@@ -62,7 +60,7 @@ def _load_configured_ruleset(home: Home, config: ManagerConfig) -> Source:
 
 
 class Analysis:
-    """The components that analyze events and write alerts. `pool` is None if the node detects alone by its settings."""
+    """The components that analyze events and write alerts."""
 
     def __init__(
         self,
@@ -73,7 +71,6 @@ class Analysis:
     ) -> None:
         config, home, host_name, clock = context.config, context.home, context.host_name, context.clock
         self._home = home
-        self.pool: AnalyzerPool | None = None
         self.ruleset_reloader = RulesetReloader(home, config, host_name)
         alert_metadata = make_alert_context(config, host_name, status_table)
         self.outputs = AlertSink(
@@ -93,26 +90,13 @@ class Analysis:
         )
         self.pipeline.recent.load(home.recent_event_ids)
         self.ruleset_reloader.swap = self.pipeline.replace_analyzer
-        self.group = AnalyzerGroup(self.pipeline, clock)
         self._tap = AlertTap(self.pipeline, clock, listeners.on_alerts)
 
     def sum_counts(self) -> Counter[str]:
-        """Return the totals of all analyzers: `State.get_drop_counts`, `failed` events and `dropped_responses`."""
+        """Return the totals of `State.get_drop_counts`, `failed` events and `dropped_responses`."""
         counts = Counter(self.ruleset_reloader.eviction_counts())
         counts.update(failed=self.pipeline.failed, dropped_responses=self._rule_orders.dropped)
-        counts.update(self.pool.sum_counts() if self.pool is not None else {})
         return counts
-
-    def list_detection_gaps(self, timestamp: float) -> list[str]:
-        """Return the gaps in the detection of all analyzers, each as "problem: remedy"."""
-        others = self.pool.list_problems() if self.pool is not None else []
-        return [*self.ruleset_reloader.list_detection_gaps(timestamp), *others]
-
-    def finish_waiting_events(self) -> None:
-        """Analyze the events that still wait for analyzer processes or other nodes."""
-        if self.pool is not None:
-            self.pool.give_up_agents()
-        self.pipeline.finish_waiting_events()
 
     def watch_alerts(self, min_level: int | None) -> None:
         """Pass alerts of at least `min_level` to the `on_alerts` listener from now on. None switches this off."""
@@ -129,5 +113,3 @@ class Analysis:
     def configure_active_responses(self, config: ManagerConfig) -> None:
         """Use the active responses of `config` from the next event on."""
         self._rule_orders.apply_config(config)
-        if self.pool is not None:
-            self.pool.configure_active_responses(config)

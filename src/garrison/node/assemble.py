@@ -214,7 +214,11 @@ class Node:
                 duties.current_placement,
                 data.cluster_keys.credentials.files,
                 self.certificates.list_problems,
-                lambda: [self.status.describe_disk_fault(), *self.status.list_alarms()],
+                lambda: [
+                    self.status.describe_disk_fault(),
+                    self.events.plan.problem,
+                    *self.status.list_alarms(),
+                ],
             ),
             MemberCommands(deps, duties.membership),
             self.recovery,

@@ -66,10 +66,7 @@ class ClusterDuties:
             set_draining=self.admission.set_draining
             if self.admission is not None
             else lambda is_draining: None,
-            is_flushed=lambda: (
-                events.are_acceptors_drained()
-                and not (pipeline.backlog or events.analysis.outputs.pending_bytes)
-            ),
+            is_flushed=lambda: not (pipeline.backlog or events.analysis.outputs.pending_bytes),
         )
         self.membership = self._make_membership()
         self.joining = self._make_cluster_joiner(pushed, restore_local_data)

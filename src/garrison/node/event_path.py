@@ -35,17 +35,15 @@ from garrison.node.analysis import Analysis
 from garrison.node.cluster_data import ClusterData
 from garrison.node.cluster_view import DetectionClusterView
 from garrison.node.context import NodeContext
+from garrison.node.limits import plan_node
+from garrison.node.limits_reader import read_machine_limits
 from garrison.node.stop_losses import StopLosses
 from garrison.pipeline.event_batch import Event
-from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER, CrashLossReport, EventCounts
+from garrison.pipeline.event_counts_store import SERVER, CrashLossReport, EventCounts
 from garrison.pipeline.listeners import AnalysisListeners
 from garrison.pipeline.response_sender import ResponseSender, encode_ar_conf
 from garrison.pipeline.ruleset_audit import INVENTORY_PATH, RulesetAudit
 from garrison.pipeline.wal_replay import EventJournals
-from garrison.processes.acceptor.client import AcceptorPool
-from garrison.processes.analyzer.pool import AnalyzerPool
-from garrison.processes.limits import plan_processes
-from garrison.processes.limits_reader import read_machine_limits
 from garrison.upgrades.transfers import Transfers
 from garrison.wire import node_probe
 from garrison.wire.event_line import extract_agent_id
@@ -65,7 +63,7 @@ class EventPath:
         config, home, clock = context.config, context.home, context.clock
         self.counts = EventCounts(home.root)
         unwritten = self.counts.reset_at_startup()
-        self.plan = plan_processes(read_machine_limits(), config.internal)
+        self.plan = plan_node(read_machine_limits(), config.internal)
         listeners = AnalysisListeners(
             on_events=self._pass_to_host_states,
             on_dump_request=lambda request: self.responding.request_sca_dump(request),
@@ -75,8 +73,6 @@ class EventPath:
         )
         self.analysis = Analysis(context, data.status_table, self.counts, listeners)
         self.correlation: CorrelationService | None = self._make_correlation()
-        if self.correlation is not None:
-            self.analysis.pool = self._make_analyzer_pool(self.correlation)
         self.alert_stream: AlertStream = AlertStream(data.link, clock, self.analysis.watch_alerts)
         self.wals = EventJournals(
             home,
@@ -94,7 +90,6 @@ class EventPath:
         )
         budget = make_node_rate_limit(config.global_.eps)
         self.agents = self._make_agent_server(budget)
-        self.acceptor_pool = self.agents if isinstance(self.agents, AcceptorPool) else None
         local_events = LocalEvents(self.wals, clock, data.registry.agent, self._may_speak_for)
         self.audit = AuditRecorder(context.node_name, local_events, clock)
         self.ruleset_audit = self._make_ruleset_audit(local_events)
@@ -163,15 +158,11 @@ class EventPath:
     def _report_crash_loss(self, events: int) -> None:
         self.kill_loss = CrashLossReport(max(0, events), self._context.clock.monotonic())
 
-    def are_acceptors_drained(self) -> bool:
-        """Return True if the acceptor processes have passed all their events to the analysis."""
-        return self.acceptor_pool is None or self.acceptor_pool.has_forwarded_all_events()
-
     async def finish_analysis(self) -> None:
         """Pass on the last facts and checkpoints, and analyze the events that still wait. The ports must be closed."""
         if self.correlation is not None:
             await self.correlation.finish()
-        self.analysis.finish_waiting_events()
+        self.analysis.pipeline.finish_waiting_events()
         await self.upgrade_transfers.close()
 
     def _make_correlation(self) -> CorrelationService | None:
@@ -182,7 +173,7 @@ class EventPath:
         service = CorrelationService(
             data.link,
             view,
-            self.analysis.group,
+            self.analysis.pipeline,
             store,
             context.clock,
             context.entropy,
@@ -208,30 +199,12 @@ class EventPath:
         data.coordinator.agents = self.agents
         data.coordinator.subscribe_to_agent_changes()
 
-    def _make_analyzer_pool(self, correlation: CorrelationService) -> AnalyzerPool:
-        context, data, analysis = self._context, self._data, self.analysis
-        pool = AnalyzerPool(
-            context.home,
-            context.host_name,
-            self.plan,
-            analysis.group,
-            analysis.ruleset_reloader,
-            correlation,
-            data.status_table,
-            context.clock,
-            context.entropy,
-        )
-        analysis.ruleset_reloader.guard_swap = pool.replace_ruleset
-        data.registry.add_change_listener(pool.on_agent_changed)
-        data.status_table.add_change_listener(pool.on_status_changed)
-        return pool
-
     def _notify_if_ruleset_files_changed(self, file_category: str) -> None:
         if file_category in ("rules", "decoders", "lists"):
             self.ruleset_audit.note_shared_change()
             self.analysis.ruleset_reloader.notify_files_changed()
 
-    def _make_agent_server(self, budget: Budget) -> AgentServer | AcceptorPool | None:
+    def _make_agent_server(self, budget: Budget) -> AgentServer | None:
         context, data, pipeline = self._context, self._data, self.analysis.pipeline
         remote = context.config.secure_remote
         if remote is None:
@@ -252,20 +225,7 @@ class EventPath:
             answer_probe=self._respond_to_probe,
         )
         options = replace(context.config.internal, garrison_max_agents=self.plan.max_agents)
-        if not self.plan.acceptors:
-            return AgentServer(remote, options, deps)
-        return AcceptorPool(
-            remote,
-            options,
-            deps,
-            context.home,
-            self.plan.acceptors,
-            on_batch=pipeline.submit_forwarded_events,
-            has_room=pipeline.has_room,
-            count_received=lambda number: self.counts.read(FIRST_ACCEPTOR + number),
-            recover_wal=self.wals.schedule_replay,
-            eps=context.config.global_.eps,
-        )
+        return AgentServer(remote, options, deps)
 
     async def _respond_to_probe(self, probe: bytes) -> bytes:
         nonce = self._context.entropy.bytes(node_probe.NONCE_BYTES)

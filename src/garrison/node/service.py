@@ -92,8 +92,8 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
         home.conf,
     )
     log.info("%s", node.events.plan.words)
-    if node.events.plan.warning:
-        log.warning("%s", node.events.plan.warning)
+    if node.events.plan.problem:
+        log.warning("%s", node.events.plan.problem)
     _stop_on_sigterm_or_sigint(node.context.stop)
     began = clock.monotonic()
     try:
@@ -106,7 +106,7 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
         {RESPONSES: node.events.responding.unsent, HOST_STATES: node.events.hosts.count_unsent()}
     )
     node.events.counts.delete()
-    node.events.wals.close(are_acceptors_drained=node.events.are_acceptors_drained())
+    node.events.wals.close()
     log.info("Ended.")
     return EXIT_RESTART if node.context.restart_requested else 0
 
@@ -258,8 +258,6 @@ def _start_data_components(node: Node, stage: _StartupStage, clock: Clock) -> li
         tasks.append(stage.start_supervised(node.data.incident_work.run, "work on incidents"))
     if node.events.correlation is not None:
         tasks.append(stage.start_supervised(node.events.correlation.run, "shared detection"))
-    if node.events.analysis.pool is not None:
-        tasks.append(stage.start_supervised(node.events.analysis.pool.run, "analyzers"))
     if node.data.gateway is not None:
         tasks.append(stage.start_supervised(node.data.gateway.run, "gateway"))
     stage.start_supervised(

@@ -10,7 +10,7 @@ from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.rate import SmoothedEventRate
 from garrison.cluster.network.own_entry import describe_ipv6_port_problem
 from garrison.cluster.recovery.backup_commands import BackupCommands
-from garrison.cluster.rpc.nodes import OwnStatus, PartStatus, ProcessStatus
+from garrison.cluster.rpc.nodes import OwnStatus, PartStatus
 from garrison.cluster.status.commands import get_disk_free_and_total, get_engine_state
 from garrison.cluster.status.history import HistoryReading, MinuteStatistics
 from garrison.cluster.status.losses import RecentLosses
@@ -27,7 +27,6 @@ from garrison.node.context import NodeContext
 from garrison.node.event_path import EventPath
 from garrison.node.features import Features
 from garrison.node.supervised_parts import SupervisedParts
-from garrison.pipeline.event_counts_store import REPORTED
 from garrison.registry.statuses.model import count_by_state
 
 
@@ -79,8 +78,6 @@ class NodeStatus:
             ports.append(self._events.agents.listening)
         if self._events.enrollment is not None:
             ports.append(self._events.enrollment.listening)
-        if self._events.analysis.pool is not None:
-            ports.append(self._events.analysis.pool.opened)
         return all(port.is_set() for port in ports)
 
     def _list_reasons_for_refusing_agents(self) -> tuple[Reason, ...]:
@@ -94,10 +91,6 @@ class NodeStatus:
 
         Update the alert rate, the per-minute statistics, and this node's entry in the cluster's node list.
         """
-        counted_twice = (
-            self._events.acceptor_pool.events.replayed if self._events.acceptor_pool is not None else 0
-        )
-        self._events.counts.set_count(REPORTED, self._count_lost_events() + counted_twice)
         announce_kept_data(
             self._data.presence,
             self._data.registry,
@@ -128,11 +121,6 @@ class NodeStatus:
             and self._waves.should_freeze(self._count_connected_agents())
         ):
             collect_and_freeze()
-
-    def _count_lost_events(self) -> int:
-        """Return the number of events that were lost in crashes of child processes since the node started."""
-        acceptors = self._events.acceptor_pool
-        return acceptors.lost_events if acceptors is not None else 0
 
     def _make_intake_report(self) -> IntakeReport:
         """Return one combined report of dropped messages and problems for the agent and syslog ports.
@@ -201,11 +189,7 @@ class NodeStatus:
         agents, analysis = self._events.agents, self._events.analysis
         counts = self._events.analysis.sum_counts()
         failed, dropped_responses = counts.pop("failed"), counts.pop("dropped_responses")
-        alarms, processes, intake = (
-            self.list_alarms(),
-            self._child_process_statuses(),
-            self._make_intake_report(),
-        )
+        alarms, intake = self.list_alarms(), self._make_intake_report()
         losses = self._losses.update_and_list_problems(intake.dropped, self._context.clock.monotonic())
         copy_problems, copy_notices = self._features.history_copies.describe_state()
         incident_problems, incident_notices = self._features.incidents.describe_state()
@@ -222,7 +206,7 @@ class NodeStatus:
             parts=[PartStatus(name, is_up) for name, is_up in self._daemon_states().items()],
             problems=[
                 *alarms,
-                *self._noncritical_problems(processes),
+                *self._noncritical_problems(),
                 *copy_problems,
                 *incident_problems,
                 *self._features.incident_records.problems(),
@@ -262,9 +246,8 @@ class NodeStatus:
             },
             forgotten=dict(counts),
             host_drops=self._events.hosts.dropped_counts() | self._features.vulnerabilities.dropped(),
-            processes=processes,
             outputs=self._features.outputs.statuses(),
-            lost=self._count_lost_events() + self._events.kill_loss.events,
+            lost=self._events.kill_loss.events,
             dropped=intake.dropped,
             budget_waits=intake.waits,
         )
@@ -306,14 +289,17 @@ class NodeStatus:
             if text
         ]
 
-    def _noncritical_problems(self, processes: list[ProcessStatus]) -> list[str]:
+    def _noncritical_problems(self) -> list[str]:
         """Return all problems that are not critical, each in the form "problem: remedy"."""
         waiting = self._events.agents.admission_queue_length() if self._events.agents is not None else 0
         problems = [
             self._events.analysis.ruleset_reloader.error_message,
-            *self._events.analysis.list_detection_gaps(self._context.clock.now().timestamp()),
+            *self._events.analysis.ruleset_reloader.list_detection_gaps(
+                self._context.clock.now().timestamp()
+            ),
             self._events.analysis.outputs.failure_reason(),
             *(f"no agents are taken: {reason.value}" for reason in self._list_reasons_for_refusing_agents()),
+            self._events.plan.problem,
             f"{waiting} agents wait for admission (garrison.admission_rate)" if waiting else "",
             self.cluster_rejection_reason() or self._duties.own_entry.placement.membership_problem,
             self._duties.joining.problem,
@@ -341,7 +327,6 @@ class NodeStatus:
             *self._data.link.transfers.describe_failing_transfers(self._data.shared.contents.paths_by_digest),
             *self._features.outputs.problems(),
             *self._supervised.problems(),
-            *(f"{row.name} is being restarted" for row in processes if row.pid is None),
             self._data.presence.refusal,
             *self._backup().list_agent_import_problems(),
             clock.describe_doubt() if isinstance(clock := self._context.clock, GuardedClock) else "",
@@ -415,13 +400,3 @@ class NodeStatus:
                 f"of its members are back ({', '.join(self._duties.membership.current_members())})"
             )
         return ""
-
-    def _child_process_statuses(self) -> list[ProcessStatus]:
-        """Return the status of each acceptor process and each analyzer process."""
-        rows = (
-            self._events.acceptor_pool.list_process_statuses()
-            if self._events.acceptor_pool is not None
-            else []
-        )
-        pool = self._events.analysis.pool
-        return [*rows, *pool.list_process_statuses()] if pool is not None else rows

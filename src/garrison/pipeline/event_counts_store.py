@@ -1,7 +1,7 @@
 """Counts received and written events in shared memory, which survives a killed process.
 
-    /dev/shm/garrison-<digest>                  numbers of 8 bytes, one writer each
-    WRITTEN | REPORTED | SERVER | AGENTLESS | one for each acceptor
+    /dev/shm/garrison-<digest>                  numbers of 8 bytes
+    WRITTEN | SERVER | AGENTLESS
 
 Shared memory is used instead of a file, because writing to it never waits for a hanging disk. A restart of the host
 or a new container deletes the counts. They do not contain events that the kernel had received and the node had not
@@ -20,26 +20,24 @@ from pathlib import Path
 from garrison.config.home import Home
 from garrison.config.memory_names_store import SHARED_MEMORY, derive_shared_memory_paths
 
-SIZE_BYTES = 1024
 LOSS_REPORT_S = 900.0
 """Time for which the node's status shows that events were lost in a crash."""
 
-WRITTEN, REPORTED, SERVER, AGENTLESS, FIRST_ACCEPTOR = range(5)
-"""The slot numbers of the counters. WRITTEN counts written events, and REPORTED counts lost events that were logged.
-SERVER counts agent events in a single-process node. AGENTLESS counts events from syslog senders and the node itself.
-The acceptor processes use the slots from FIRST_ACCEPTOR on.
+WRITTEN, SERVER, AGENTLESS = range(3)
+"""The slot numbers of the counters. WRITTEN counts written events, SERVER the received events of agents, and AGENTLESS
+those of syslog senders and the node itself.
 """
 
 _NUMBER = struct.Struct("<Q")
+
+SIZE_BYTES = 3 * _NUMBER.size
+"""A file of another size has the slots of another release, so its counts are ignored."""
 
 log = logging.getLogger(__name__)
 
 
 class EventCounts:
-    """One node's counters of received and written events, in shared memory.
-
-    Each process opens them and writes only its own counters.
-    """
+    """One node's counters of received and written events, in shared memory."""
 
     def __init__(self, home: Path, folder: Path = SHARED_MEMORY) -> None:
         """Open the counters in shared memory.
@@ -52,26 +50,23 @@ class EventCounts:
         except OSError as error:
             log.debug("Lost events of a killed node will not be counted: %s", error)
             self._map = mmap.mmap(-1, SIZE_BYTES)
-        self._bases = [self.read(place) for place in range(SIZE_BYTES // _NUMBER.size)]
 
     def read(self, slot: int) -> int:
         """Return the value of the counter in `slot`."""
         return int(_NUMBER.unpack_from(self._map, slot * _NUMBER.size)[0])
 
     def set_count(self, slot: int, total: int) -> None:
-        """Set the counter in `slot` to its value at the time this process opened it, plus `total`."""
-        _NUMBER.pack_into(self._map, slot * _NUMBER.size, self._bases[slot] + total)
+        """Set the counter in `slot` to `total`."""
+        _NUMBER.pack_into(self._map, slot * _NUMBER.size, total)
 
     def count_lost_events(self) -> int:
-        """Return the number of received events that were neither written to files nor already logged as lost."""
-        taken = sum(map(self.read, range(SERVER, SIZE_BYTES // _NUMBER.size)))
-        return max(0, taken - self.read(WRITTEN) - self.read(REPORTED))
+        """Return the number of received events that were not written to files."""
+        return max(0, self.read(SERVER) + self.read(AGENTLESS) - self.read(WRITTEN))
 
     def reset_at_startup(self) -> int:
         """Resets the counts at the start of a node. Returns the number of events that the last run lost."""
         lost = self.count_lost_events()
         self._map[:] = bytes(SIZE_BYTES)
-        self._bases = [0] * len(self._bases)
         return lost
 
     def delete(self) -> None:

@@ -8,34 +8,26 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TypeVar, cast
 
-from msgspec import Struct
-
-from garrison.alerts.relay import RecordRelay, RelayedRecords
-from garrison.alerts.response import ResponseOrder
 from garrison.alerts.rotation import ALERTS_JSON
 from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.native import Verdicts
 from garrison.analysis.run import Analyzer
-from garrison.analysis.state import DifferenceKey, SeenLine
 from garrison.core.errors import Refused
 from garrison.core.tasks import start_task
-from garrison.correlation.messages import MAIN, Checkpoint, Command, Receive, Save, Saved
+from garrison.correlation.messages import Checkpoint, Command, Receive, Save, Saved
 from garrison.correlation.session import NOT_COUNTING, DetectionSession
 from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.event_batch import Event, to_event_tuple
 from garrison.pipeline.progress import WrittenEvents
 from garrison.pipeline.recent_store import RecentEventIds
 from garrison.pipeline.response_orders import ActiveResponseTrigger
-from garrison.pipeline.router import EventRouter, Part
 from garrison.registry.model import Agent
 from garrison.wire.event_line import format_agent_location
 
@@ -55,25 +47,6 @@ _arrival_of: Callable[[Event], Arrival] = partial(tuple.__new__, Arrival)
 
 def _noop_callback(value: object) -> None:
     """Do nothing; this is the default callback."""
-
-
-class AnalyzedBatch(Struct, frozen=True):
-    """The results of an analyzer process. It has read `taken` events so far, and finished the first `finished`."""
-
-    records: RelayedRecords
-    taken: int
-    finished: int
-    orders: list[ResponseOrder]
-    dump_requests: list[DumpRequest]
-    first_seen: list[SeenLine]
-    differences: list[tuple[DifferenceKey, bytes | None]]
-    """This and `first_seen` are the changes for the files of `MemoryStore`."""
-
-    def has_results(self) -> bool:
-        """Return True if the batch brings more than its counts."""
-        records = self.records
-        changes = self.dump_requests or self.first_seen or self.differences
-        return bool(records.alerts or records.others or records.spool or self.orders or changes)
 
 
 class _IncreaseThrottle:
@@ -103,9 +76,6 @@ class _IncreaseThrottle:
 class EventPipeline:
     """Decodes events, applies the rules to them, and writes alerts and archives.
 
-    In the main process, `router` passes the events of some agents to analyzer processes. Such a process runs a pipeline
-    too, whose outputs are a `RecordRelay`.
-
     `on_events` and `on_dump_request` are described in `AnalysisListeners`. `on_written` receives the total number of
     events whose alerts and archives are written. `on_agentless` receives the total number of events from syslog, the
     API and this node itself. With a `session`, the detection is shared with the cluster, and some events wait in it.
@@ -114,7 +84,7 @@ class EventPipeline:
     def __init__(
         self,
         analyzer: Analyzer,
-        outputs: AlertSink | RecordRelay,
+        outputs: AlertSink,
         now: Callable[[], float],
         active_responses: ActiveResponseTrigger | None = None,
         *,
@@ -137,11 +107,6 @@ class EventPipeline:
         self._on_written = on_written
         self._on_agentless = on_agentless
         self._on_alert: Callable[[int, bytes], None] | None = None
-        self.router = EventRouter()
-        self._held_from = 0
-        """The number of events before the first that the router holds, or would hold."""
-        self.analysis_cpu_s = 0.0
-        """The CPU time that this process has spent on decoders, rules and records."""
         self.received = 0
         self.alerts = 0
         self.failed = 0
@@ -161,8 +126,8 @@ class EventPipeline:
         if self._session is not None:
             self._session.replace_analyzer(analyzer)
 
-    async def execute(self, command: Command[_Out], analyzer: int = MAIN) -> _Out:
-        """Pass a command to an analyzer's session, and write the alerts that follow from it. Return the command's result.
+    async def execute(self, command: Command[_Out]) -> _Out:
+        """Pass a command to the session, and write the alerts that follow from it. Return the command's result.
 
         A report of another node raises `Refused` while the outputs are full, so that its sender keeps it.
         """
@@ -174,13 +139,8 @@ class EventPipeline:
                 return cast(_Out, Saved([], False, {}))
             checkpoints, self._withheld = self._withheld, []
             return cast(_Out, Saved(checkpoints, True, {}))
-        if analyzer == MAIN:
-            result = self._session.execute(command)
-            self._write_session_verdicts(self._session)
-        elif (lane := self.router.lanes.get(analyzer)) is not None:
-            result = await lane.analyzer.execute(command)
-        else:
-            raise Refused("the analyzer has ended")
+        result = self._session.execute(command)
+        self._write_session_verdicts(self._session)
         if isinstance(result, Saved) and isinstance(command, Save):
             return cast(_Out, await self._withhold_until_written(result, is_release=bool(command.release)))
         return result
@@ -219,56 +179,10 @@ class EventPipeline:
             added, session.added = session.added, []
             self._write_verdicts(Verdicts([(None, verdict) for verdict in added]))
         self._count_failed_events()
-        count = self.router.find_oldest_position(session.count_finished(self.received))
+        count = session.count_finished(self.received)
         if count > self._finished:
             self._finished = count
             self._outputs.set_analyzed_event_count(count)
-
-    # -- analyzer processes
-
-    def write_analyzed_batch(self, analyzer: int, batch: AnalyzedBatch) -> None:
-        """Write the records of an analyzer process, and pass on its orders and requests."""
-        assert self._orders is not None and isinstance(self._outputs, AlertSink)
-        records = batch.records
-        fill = self._outputs.write_relayed(records)
-        self.alerts += len(records.levels)
-        self.note_progress(analyzer, batch.taken, batch.finished)
-        for order in batch.orders:
-            self._orders.dispatch(replace(order, payload=fill(order.payload), old=fill(order.old)))
-        for request in batch.dump_requests:
-            self._on_dump_request(request)
-        if self._on_alert is not None:
-            self._pass_to_listener(self._on_alert, records.levels, fill(records.alerts))
-
-    def note_progress(self, analyzer: int, taken: int, finished: int) -> None:
-        """Note how many events an analyzer process has read and finished. The outputs must have their records."""
-        assert self._session is not None
-        self.router.lanes[analyzer].advance(taken, finished)
-        self._write_session_verdicts(self._session)
-
-    def take_over(self, analyzer: int) -> int:
-        """Take the agents of an analyzer that has ended, and analyze its unfinished events. Return their number."""
-        assert self._session is not None
-        self._session.expect_replay()
-        return self._analyze_parts(self.router.remove(analyzer))
-
-    def is_drained(self) -> bool:
-        """Return True if all analyzers have finished the events that the router does not hold."""
-        return self._finished >= self._held_from
-
-    def resume(self) -> None:
-        """Analyze the events that the router holds, and let it pass new ones on."""
-        self._analyze_parts(self.router.resume())
-        self._held_from = self.received
-
-    def _analyze_parts(self, parts: Iterable[Part]) -> int:
-        assert self._session is not None
-        count = 0
-        for position, arrivals in parts:
-            self._analyze_here(position, arrivals)
-            count += len(arrivals)
-        self._write_session_verdicts(self._session)
-        return count
 
     # -- events
 
@@ -280,14 +194,9 @@ class EventPipeline:
         self._analyze_events(map(to_event_tuple, batch))
         return self._finish_batch_and_check_room()
 
-    def submit_forwarded_events(self, events: Sequence[Event]) -> None:
-        """Analyze a batch of agent events from another process of this node."""
-        self._analyze_events(events)
-        self._finish_batch_and_check_room()
-
     def has_room(self) -> bool:
-        """Return True if the alert outputs and all analyzers can accept more events."""
-        return self._outputs.has_room() and self.router.has_room()
+        """Return True if the alert outputs can accept more events."""
+        return self._outputs.has_room()
 
     def submit_syslog_lines(self, sender: str, lines: Sequence[bytes], at: float = 0.0) -> bool:
         """Analyze the lines of a syslog sender, with `sender` as their location. Return False if the outputs are full."""
@@ -320,8 +229,11 @@ class EventPipeline:
 
     @property
     def backlog(self) -> int:
-        """The number of events that wait for an analyzer process. This process analyzes its own at once."""
-        return self.router.count_unfinished()
+        """The number of submitted events that the analysis has not taken yet. It takes each batch at once."""
+        return 0
+
+    async def wait_for_backlog(self) -> None:
+        """Return when the analysis has taken all events that were submitted so far."""
 
     def _finish_batch_and_check_room(self) -> bool:
         """Finish a batch of events, and return True if the outputs can accept more.
@@ -346,10 +258,9 @@ class EventPipeline:
         return self.has_room()
 
     async def wait_for_room(self) -> None:
-        """Wait until the alert outputs and all analyzers can accept more events."""
+        """Wait until the alert outputs can accept more events."""
         while not self.has_room():
             await self._outputs.wait_for_room()
-            await self.router.wait_for_room()
 
     def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, timestamp: float) -> None:
         """Analyze an event that this node itself generates about an agent, such as the agent's disconnection."""
@@ -358,19 +269,17 @@ class EventPipeline:
         self._analyze_events([Arrival("1", location, text, timestamp)])
 
     def _analyze_events(self, submitted: Iterable[Event]) -> None:
-        """Drop the repeats in a batch of events, and give each other event to its analyzer."""
+        """Drop the repeats in a batch of events, and analyze the other events."""
         arrivals = list(map(_arrival_of, submitted))
         position = self.received
         self.received += len(arrivals)
-        if not self.router.is_holding:
-            self._held_from = self.received
         arrivals = [arrival for arrival in arrivals if not arrival.id or self.recent.add_if_new(arrival.id)]
         self._on_events(arrivals)
-        self._analyze_here(position, self.router.divide(position, arrivals))
+        self._evaluate(position, arrivals)
 
-    def _analyze_here(self, position: int, arrivals: list[Arrival]) -> None:
+    def _evaluate(self, position: int, arrivals: list[Arrival]) -> None:
         """Decode events, apply the rules, and write the resulting alerts and archives."""
-        session, began_cpu_s = self._session, time.thread_time()
+        session = self._session
         verdicts = (
             self._analyzer.analyze_batch(arrivals)
             if session is None
@@ -383,7 +292,6 @@ class EventPipeline:
         else:
             session.end_batch()
             self._write_session_verdicts(session)
-        self.analysis_cpu_s += time.thread_time() - began_cpu_s
 
     def _record_agentless_events(self, event_count: int) -> None:
         self._agentless += event_count

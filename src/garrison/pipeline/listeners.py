@@ -13,10 +13,7 @@ from garrison.pipeline.event_batch import Event
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnalysisListeners:
-    """The callbacks through which the analysis notifies the node.
-
-    They run in the main process, even when an analyzer process does the analysis.
-    """
+    """The callbacks through which the analysis notifies the node."""
 
     on_events: Callable[[Sequence[Event]], None]
     """Called with each batch of events before the batch is analyzed."""

@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 
 
 class ActiveResponseTrigger:
-    """Triggers the active responses for the verdicts of one analyzer.
+    """Triggers the active responses for the verdicts of the analysis.
 
     `can_respond` tests if a rule has a response; it is None if none is configured. Each configuration gets a new object.
     """

@@ -10,14 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping
-from contextlib import AbstractAsyncContextManager, nullcontext
+from collections.abc import Awaitable, Callable, Mapping
 
 from garrison.analysis.memory_store import MemoryStore
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source
-from garrison.analysis.state import DifferenceKey, SeenLine, State
+from garrison.analysis.state import State
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
@@ -47,7 +46,7 @@ EVICTION_LOG_INTERVAL_S = 60.0
 """Minimum time between two log reports about senders whose entries were evicted from the detection memory."""
 
 
-def make_first_analyzer(
+def _make_first_analyzer(
     program: Program, config: ManagerConfig, host_name: str, home: Home, memory: MemoryStore
 ) -> Analyzer:
     """Return an analyzer with the memory that the files of the home folder have."""
@@ -57,7 +56,9 @@ def make_first_analyzer(
     return _build_analyzer(program, config, host_name, state, bool(config.internal.garrison_shared_detection))
 
 
-def make_analyzer(program: Program, config: ManagerConfig, host_name: str, former: Analyzer) -> Analyzer:
+def _make_next_analyzer(
+    program: Program, config: ManagerConfig, host_name: str, former: Analyzer
+) -> Analyzer:
     """Return an analyzer for another ruleset, with the memory of `former`."""
     former.state.memory.set_limit(_detection_memory_limit_bytes(config))
     return _build_analyzer(program, config, host_name, former.state, former.shares)
@@ -73,11 +74,10 @@ def _build_analyzer(
 
 
 class RulesetReloader:
-    """Owns the main process's analyzer, and rebuilds it when the ruleset is reloaded.
+    """Owns the node's analyzer, and rebuilds it when the ruleset is reloaded.
 
-    `config` is the last configuration with which the ruleset loaded. The callback `swap` gets each new analyzer, within
-    the block of `guard_swap`, which gets the configuration and the digest of the ruleset's copy. `review` gets
-    each new ruleset before that, and the cause of the change.
+    `config` is the last configuration with which the ruleset loaded. The callback `swap` gets each new analyzer.
+    `review` gets each new ruleset before that, and the cause of the change.
     """
 
     def __init__(self, home: Home, config: ManagerConfig, host_name: str) -> None:
@@ -88,19 +88,13 @@ class RulesetReloader:
         self._memory = MemoryStore(home.queue)
         self._reload_lock = asyncio.Lock()
         self._memory_error = ""
-        self._other_differences: dict[DifferenceKey, bytes | None] = {}
         self.program = self._ruleset.load_with_fallback(config)
-        self.copy_digest = self._ruleset.copy_digest
-        """The digest with which another process can load the ruleset in use; empty if it cannot."""
         self._find_and_log_ruleset_problems(config)
         self._logged_cut_at = self._next_log_at = 0.0
-        self.analyzer = make_first_analyzer(self.program, config, host_name, home, self._memory)
+        self.analyzer = _make_first_analyzer(self.program, config, host_name, home, self._memory)
         self._stamp_history()
         self.review: Callable[[Program, Source, Cause], Awaitable[None]] | None = None
         self.swap: Callable[[Analyzer], None] = lambda analyzer: None
-        self.guard_swap: Callable[[ManagerConfig, str], AbstractAsyncContextManager[None]] = (
-            lambda config, digest: nullcontext()
-        )
         log.info("Ruleset loaded: %d rules", self.program.rule_count)
 
     def _stamp_history(self) -> None:
@@ -199,11 +193,10 @@ class RulesetReloader:
                 if (config.ruleset, config.alerts) == (self.config.ruleset, self.config.alerts):
                     cause = "files"
                 await self.review(program, self._ruleset.source, cause)
-            async with self.guard_swap(config, self._ruleset.copy_digest):
-                self.config, self.program, self.copy_digest = config, program, self._ruleset.copy_digest
-                self.analyzer = make_analyzer(program, config, self._host_name, self.analyzer)
-                self.swap(self.analyzer)
-                self._stamp_history()
+            self.config, self.program = config, program
+            self.analyzer = _make_next_analyzer(program, config, self._host_name, self.analyzer)
+            self.swap(self.analyzer)
+            self._stamp_history()
             self._find_and_log_ruleset_problems(config)
         log.info("Ruleset reloaded: %d rules", program.rule_count)
         return True
@@ -219,14 +212,6 @@ class RulesetReloader:
 
         await run_periodically(clock, SAVE_INTERVAL_S, save_and_report, stop, name="memory")
         await self.save_detection_memory()
-
-    def add_memory_changes(
-        self, lines: Iterable[SeenLine], differences: Iterable[tuple[DifferenceKey, bytes | None]]
-    ) -> None:
-        """Save the first-seen lines and the `check_diff` logs of an analyzer process with this process's own."""
-        for sender, line in lines:
-            self.analyzer.state.memory.add_line(line, sender, time.time())
-        self._other_differences.update(differences)
 
     def _log_memory_evictions(self, now: float) -> None:
         if now < self._next_log_at:
@@ -247,7 +232,6 @@ class RulesetReloader:
         """
         memory = self.analyzer.state.memory
         lines, differences = memory.take_new_lines(), dict(memory.take_changed_logs())
-        differences, self._other_differences = differences | self._other_differences, {}
         if not lines and not differences:
             return
         try:

@@ -8,7 +8,6 @@ docs/decisions/010-a-broken-rule-file.md.
 
 from __future__ import annotations
 
-import hashlib
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +16,7 @@ import orjson
 from garrison.analysis.compile import compile_program, compile_skipping_broken_files
 from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import build_thresholds, load_ruleset
+from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.analysis.tables import load_into_core
 from garrison.config.home import Home
@@ -56,8 +55,6 @@ class RulesetStore:
         self.errors: tuple[str, ...] = ()
         self.source = Source()
         """The files of the last ruleset that loaded from disk without an error."""
-        self.copy_digest = ""
-        """The digest of the last good copy if that is the ruleset which loaded last, else empty."""
 
     def load(self, config: ManagerConfig) -> Program:
         """Compile the configured ruleset, and save it as the last good copy.
@@ -112,7 +109,7 @@ class RulesetStore:
                 )
                 log.error("%s", self.error_summary)
                 return program
-        rest, self.copy_digest = compile_skipping_broken_files(source), ""
+        rest = compile_skipping_broken_files(source)
         self.error_summary = (
             f"{summary}; rules and decoders of {join_first(rest.left_out, 3)} are left out until the "
             "error is fixed"
@@ -139,22 +136,8 @@ class RulesetStore:
             if not (self._copy.is_file() and self._copy.read_bytes() == content):
                 self._copy.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
                 write_atomic(self._copy, content)
-            self.copy_digest = hashlib.sha256(content).hexdigest()
         except (OSError, StoreError) as error:
-            self.copy_digest = ""
             log.warning("This ruleset could not be copied for a later start: %s", error)
-
-    def load_copy(self, config: ManagerConfig, digest: str) -> Program:
-        """Compile the last good copy, as an analyzer process does. Raises `StoreError` unless it has this digest."""
-        copy = self._load_last_good_copy(
-            build_thresholds(config.ruleset, config.alerts, config.internal.analysisd_default_timeframe_s)
-        )
-        if copy is None or self.copy_digest != digest:
-            raise StoreError(str(self._copy), "it is not the ruleset of the main process")
-        with gc_disabled():
-            program = compile_program(copy)
-            load_into_core(program)
-        return program
 
     def _load_last_good_copy(self, thresholds: Thresholds) -> Source | None:
         """Read the saved copy of the last valid ruleset, and combine it with the current alert `thresholds`.
@@ -164,9 +147,7 @@ class RulesetStore:
         try:
             if self._copy.stat().st_size > MAX_COPY_BYTES:
                 return None
-            content = self._copy.read_bytes()
-            self.copy_digest = hashlib.sha256(content).hexdigest()
-            return _ruleset_source_from_json(orjson.loads(content), thresholds)
+            return _ruleset_source_from_json(orjson.loads(self._copy.read_bytes()), thresholds)
         except FileNotFoundError:
             return None
         except (OSError, ValueError, TypeError, KeyError) as error:

@@ -1,4 +1,4 @@
-"""Writes the event journals (write-ahead logs) for events without an agent, and replays the journals of killed processes.
+"""Writes the event journals (write-ahead logs) for events without an agent, and replays the journals of the last run.
 
 An event may itself have crashed the process. So a replay records which events it passes to the analysis. If the process
 crashes again, the next replay passes those events in smaller batches. A single event that causes a crash goes to
@@ -23,7 +23,7 @@ from garrison.config.model import WalMode
 from garrison.core.clock import Clock
 from garrison.core.errors import PeerError
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, Wakeup, wait_for_first
+from garrison.core.tasks import Stop, wait_for_first
 from garrison.ingest.protocol.agent_key import AgentKey
 from garrison.ingest.protocol.message_reader import parse_agent_batch, parse_agent_event
 from garrison.ingest.wal import (
@@ -58,10 +58,7 @@ log = logging.getLogger(__name__)
 
 
 class ReplayTarget(Protocol):
-    """The event analysis, in this or another process, to which journaled events are submitted.
-
-    `EventPipeline` implements it.
-    """
+    """The event analysis, to which journaled events are submitted. `EventPipeline` implements it."""
 
     def submit_syslog_lines(self, sender: str, lines: Sequence[bytes], at: float = 0.0) -> bool: ...
     def submit_agentless_events(self, events: Sequence[Event]) -> bool: ...
@@ -97,11 +94,8 @@ class EventJournals:
         self._local = WriteAheadLog(home, mode, "local", clock)
         self._fatal_texts: set[bytes] = set()
         self._files_to_replay: deque[Path] = deque()
-        self._counts_to_report: dict[Path, asyncio.Future[int]] = {}
-        """The result of each call of `schedule_replay`, by the last file that it queued."""
         self._message_count = 0
-        """The messages in the replayed files since the last such result."""
-        self._wakeup = Wakeup()
+        """The messages in the replayed files."""
         self._error = ""
         self.agents = WriteAheadLog(home, mode, "agents", clock)
         self.skipped = 0
@@ -109,6 +103,7 @@ class EventJournals:
 
         Each damaged end of a journal file also counts as one.
         """
+        self._replayed_count: asyncio.Future[int] | None = None
         self.replayed = asyncio.Event()
         """Set when the journals of the last run are replayed."""
 
@@ -189,40 +184,32 @@ class EventJournals:
 
     # -- replay
 
-    def schedule_replay(self, writer: str = "*") -> asyncio.Future[int]:
-        """Queue the journal files of a terminated process for replay, and return a future of their number of messages.
+    def schedule_replay(self) -> asyncio.Future[int]:
+        """Queue the journal files of the last run for replay, and return a future of their number of messages.
 
-        Each event of a batch counts as one message. Only the agent's key shows that count, so it follows the replay.
-        `writer` is a glob pattern for the journal's name, such as `acceptor0`.
+        Call this once, before any journal is written. Each event of a batch counts as one message. Only the agent's key
+        shows that count, so it follows the replay.
         """
-        result: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        if paths := self._list_unqueued_journal_files(writer):
-            self._files_to_replay += paths
-            self._counts_to_report[paths[-1]] = result
-        else:
-            result.set_result(0)
-        self._wakeup.set()
-        return result
+        self._files_to_replay += self._list_journal_files()
+        self._replayed_count = asyncio.get_running_loop().create_future()
+        if not self._files_to_replay:
+            self._replayed_count.set_result(0)
+        return self._replayed_count
 
-    def _list_unqueued_journal_files(self, writer: str) -> list[Path]:
-        """Return the journal files that are not yet queued for replay, oldest first.
-
-        `writer` is a glob pattern for the journal's name.
-        """
+    def _list_journal_files(self) -> list[Path]:
+        """Return the files of all journals, oldest first. An older release may have left some with other names."""
         paths: set[Path] = set()
         for folder in self._folders:
             with contextlib.suppress(OSError):  # missing, or the writer reports it
                 require_folder_owned_by_current_user(folder)
-                paths.update(folder.glob(f"[0-9]*-{writer}"))
-        return sorted(paths - set(self._files_to_replay), key=lambda path: path.name)
+                paths.update(folder.glob("[0-9]*-*"))
+        return sorted(paths, key=lambda path: path.name)
 
     async def run(self, stop: Stop) -> None:
-        """Replay the recovered journals until `stop`. The agents' keys must be loaded."""
-        while not stop.is_set():
-            if not self._files_to_replay:
-                self.replayed.set()
-                await self._wakeup.wait(stop)
-                continue
+        """Replay the queued files, and then wait for `stop`. The agents' keys must be loaded."""
+        while self._files_to_replay:
+            if stop.is_set():
+                return
             path = self._files_to_replay[0]
             try:
                 if not await self._replay_segment(LeftoverSegment(path), stop):
@@ -232,10 +219,10 @@ class EventJournals:
                 self._error = f"the event journal {path} cannot be replayed: {error.strerror or error}"
                 log.error("%s", self._error)
             self._files_to_replay.popleft()
-            if (result := self._counts_to_report.pop(path, None)) is not None:
-                if not result.done():
-                    result.set_result(self._message_count)
-                self._message_count = 0
+        if self._replayed_count is not None and not self._replayed_count.done():
+            self._replayed_count.set_result(self._message_count)
+        self.replayed.set()
+        await stop.wait()
 
     async def _replay_segment(self, segment: LeftoverSegment, stop: Stop) -> bool:
         """Replay the events of one journal file. Return True when all are written, or False if `stop` is set first."""
@@ -318,19 +305,8 @@ class EventJournals:
             self._error += f", and {path} cannot be written: {error.strerror}"
         log.error("%s", self._error)
 
-    def close(self, *, are_acceptors_drained: bool) -> None:
-        """Close the journals at a clean shutdown, and delete the finished ones.
-
-        `are_acceptors_drained` means that the acceptor processes have passed on all events.
-        """
-
-        def delete_acceptor_journals() -> None:
-            with contextlib.suppress(OSError):  # a file that stays is replayed
-                for path in self._list_unqueued_journal_files("acceptor*"):
-                    path.unlink()
-
-        if are_acceptors_drained and self.replayed.is_set() and not self._error:
-            self._analysis.call_when_written(delete_acceptor_journals)
+    def close(self) -> None:
+        """Close the journals at a clean shutdown, and delete the finished ones."""
         self.agents.close()
         self._syslog.close()
         self._api.close()

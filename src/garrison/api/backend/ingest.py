@@ -22,7 +22,7 @@ WRITE_TIMEOUT_S = 8.0
 
 
 class IngestPort(Protocol):
-    """The analysis pipeline that receives posted events; it may run in this process or another."""
+    """The analysis pipeline that receives posted events."""
 
     def has_room(self) -> bool:
         """Return True if the analysis can accept more events."""

@@ -33,8 +33,8 @@ def run(arguments: argparse.Namespace) -> int:
         return 1
     limit_kept_memory()
     gc.disable()  # until `serve` has built the node, because imports and rules make hardly any garbage
+    from garrison.node.log_files import open_logs
     from garrison.node.service import EXIT_RESTART, serve
-    from garrison.processes.log_files import open_logs
 
     open_logs(home, to_terminal="GARRISON_BACKGROUND" not in os.environ)
     renew_script_python(home)

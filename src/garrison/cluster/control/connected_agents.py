@@ -1,4 +1,4 @@
-"""The interface to a node's agent server, which is either one `AgentServer` or a pool of acceptor processes."""
+"""The interface to a node's agent server."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 
 
 MAX_CONCURRENT_SENDS = 200
-"""Maximum number of unacknowledged agent messages that are passed to an acceptor process at once."""
+"""Maximum number of messages that are passed to the agent server at once."""
 
 
 class AgentMessageSender:

@@ -36,18 +36,6 @@ class PartStatus(Struct, frozen=True):
     running: bool
 
 
-class ProcessStatus(Struct, kw_only=True, frozen=True):
-    """The status and counters of one child process of a node. `pid` is None while the process is restarting."""
-
-    name: str
-    pid: int | None
-    open: bool
-    agents: int
-    starts: int
-    events: int
-    dropped: int
-
-
 class OwnStatus(Struct, kw_only=True, frozen=True):
     """The status of one node: its components, its counters since startup, and its problems."""
 
@@ -76,7 +64,8 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     rules: int
     responses: Mapping[str, int]
     forgotten: Mapping[str, int]
-    processes: Sequence[ProcessStatus]
+    processes: Sequence[object] = ()
+    """Always empty. Release 0.4.0 requires this member, in which it lists its child processes."""
     outputs: Sequence[OutputStatus] = ()
     notices: Sequence[str] = ()
     """Informational messages for the operator that are not problems."""

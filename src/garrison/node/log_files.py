@@ -1,4 +1,4 @@
-"""The log files of a node. All its processes append lines to the same files."""
+"""The log files of a node."""
 
 from __future__ import annotations
 

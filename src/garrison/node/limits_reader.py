@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import os
-import resource
 from pathlib import Path
 
-from garrison.processes.limits import MachineLimits
+from garrison.ingest.listener import raise_file_limit
+from garrison.node.limits import MachineLimits
 
 CGROUP_MEMORY = Path("/sys/fs/cgroup/memory.max")
 
 
 def read_machine_limits() -> MachineLimits:
-    """Return the machine's limits on open files, memory and cores.
-
-    The hard limit of open files is used, because the soft limit is raised at startup.
-    """
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    files = hard if hard != resource.RLIM_INFINITY else 1 << 20
+    """Return the machine's limits on open files, memory and cores. This first raises the limit of open files."""
+    files = raise_file_limit()
     return MachineLimits(files=files, memory_bytes=_read_memory_limit(), cores=len(os.sched_getaffinity(0)))
 
 

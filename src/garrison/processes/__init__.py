@@ -1,1 +1,0 @@
-"""The child processes of a large node: acceptors and analyzers."""

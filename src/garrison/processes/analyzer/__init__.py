@@ -1,1 +1,0 @@
-"""The child process that analyzes events, and its client in the main process."""
