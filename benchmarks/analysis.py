@@ -76,9 +76,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             f"no reference ruleset in {wanted.reference}: name its folder with --reference", file=sys.stderr
         )
         return 2
-    program, cpu_s = _timed(
-        lambda: compile_program(load_full_ruleset(wanted.reference))
-    )
+    program, cpu_s = _timed(lambda: compile_program(load_full_ruleset(wanted.reference)))
     memory_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     print(f"{len(program.rules)} rules compiled in {cpu_s:.2f} CPU-seconds, {memory_mb:.0f} MB resident")
     gc.collect()
@@ -103,7 +101,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def read_streams(reference: Path, program: Program) -> list[tuple[str, list[bytes]]]:
     """The mixed corpus first, then the corpus alone, then each real log; by name."""
     cases = map(json.loads, (reference / "ruleset/cases.jsonl").read_text("utf-8").splitlines())
-    corpus = [to_agent_message(log.encode("utf-8", "surrogateescape")) for case in cases for log in case["logs"]]
+    corpus = [
+        to_agent_message(log.encode("utf-8", "surrogateescape")) for case in cases for log in case["logs"]
+    ]
     logs = [
         (path.name, path.read_bytes().splitlines()) for path in sorted((reference / "logs").glob("*.log"))
     ]

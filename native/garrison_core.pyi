@@ -25,6 +25,10 @@ ROW_BYTES: Final[int]
 MAX_DIFFERENCE_BYTES: Final[int]
 MAX_DYNAMIC_FIELDS: Final[int]
 MAX_RECORD_EVENTS: Final[int]
+MAX_RECENT_IDS: Final[int]
+MAX_STEP_MESSAGES: Final[int]
+MAX_STEP_BYTES: Final[int]
+"""The limits of one step of a `Channel`. Each event of a batch counts as a message, and a batch is never divided."""
 
 _Trace = list[
     tuple[
@@ -60,6 +64,115 @@ class Opener:
     def __new__(cls, aes_key: bytes, blowfish_key: bytes) -> Opener: ...
     def open(self, envelope: bytes) -> tuple[bytes, bool, tuple[int, int], int]:
         """Return the message, True for AES, its counters and its random number. Raises `ValueError(number, reason)`."""
+
+def encode_wal_records(reads: Sequence[tuple[str, Sequence[bytes]]], at: float, is_sealed: bool) -> bytes:
+    """Return a record of `garrison.ingest.wal` for each source and its messages."""
+
+@final
+class Arrivals:
+    """A batch of events, which stays in the core. Its analysis leaves it empty."""
+
+    def __new__(cls, arrivals: Sequence[tuple[str, bytes, bytes, float, bytes, float]] = ()) -> Arrivals: ...
+    def __len__(self) -> int: ...
+    def measure_bytes(self) -> int:
+        """Return the size of all locations and messages."""
+
+    def take_from(self, other: Arrivals) -> None:
+        """Move the events of another batch to the end of this one."""
+
+    def to_list(self) -> list[Arrival]: ...
+    def select(self, queues: str, location_end: bytes | None = None) -> list[Arrival]:
+        """Return the events that have one of these queues, or a location with this end."""
+
+    def replace(self, queues: str, events: Sequence[Decoded | None]) -> None:
+        """Replace the events of these queues in their order. None removes one."""
+
+@final
+class RecentIds:
+    """The ids of at least the last MAX_RECENT_IDS events that had one."""
+
+    def __new__(cls) -> RecentIds: ...
+    def drop_repeats(self, arrivals: Arrivals) -> None:
+        """Remove the events with a known id, and remember the other ids."""
+
+    def add_fatal(self, id: bytes) -> None:
+        """Treat this id as known for good."""
+
+    def restore(self, ids: Sequence[bytes]) -> None: ...
+    def list_changed(self) -> list[bytes]:
+        """Return all ids, newer ones first; none if no id was added."""
+
+@final
+class Channel:
+    """The envelopes of one session that wait, and what the opened ones have shown. See `native/src/intake/channel.rs`."""
+
+    counters: tuple[int, int] | None
+    """The counters of the last opened message."""
+
+    def __new__(cls, *, verifies_counters: bool = False) -> Channel: ...
+    def bind(self, agent_id: str, origin: bytes) -> None:
+        """Name the agent. `origin` is the start of each of its locations."""
+
+    def agree(self, *, has_receipts: bool, has_batches: bool) -> None: ...
+    def set_opener(self, opener: Opener | None) -> None:
+        """Let the core read the agent's valid events with this key. With None, each envelope needs the session."""
+
+    def split_frames(self, data: bytes) -> list[bytes]:
+        """Return the envelopes that this part of a TCP stream completes."""
+
+    def add_envelopes(self, envelopes: Sequence[bytes]) -> None: ...
+    def list_envelopes(self) -> list[bytes]: ...
+    def take_envelopes(self) -> list[bytes]: ...
+    def begin_step(self) -> None: ...
+    def read_events(self, now: float, at: float, arrivals: Arrivals) -> bytes | None:
+        """Add the waiting events to `arrivals`. Remove and return the next other envelope; None if the step has ended."""
+
+    def read_message(
+        self, message: bytes, sealed_bytes: int, at: float, arrivals: Arrivals
+    ) -> tuple[bytes | None, str | None]:
+        """Add the valid events of an opened message. Return its first part that is no event, and the fault of its batch."""
+
+    def note_opened(self, counters: tuple[int, int], is_aes: bool, size_bytes: int, now: float) -> None:
+        """Count a message that the session has opened."""
+
+    def take_last_number(self) -> int | None:
+        """Return the number that the next receipt confirms; None if no numbered event came since the last call."""
+
+    def take_unbilled(self) -> tuple[int, int]:
+        """Return the events and their bytes since the last call."""
+
+    @property
+    def is_broken(self) -> bool:
+        """True after the header of an oversized frame. The stream ends there."""
+
+    @property
+    def incomplete_bytes(self) -> int: ...
+    @property
+    def has_backlog(self) -> bool: ...
+    @property
+    def step(self) -> tuple[int, int]:
+        """The messages of the present step, and their size."""
+
+    @property
+    def is_blowfish(self) -> bool: ...
+    @property
+    def last_valid_at(self) -> float: ...
+    @property
+    def opened_count(self) -> int: ...
+    @property
+    def event_count(self) -> int: ...
+
+@final
+class Reader:
+    """Reads the sockets of bound agents. A channel stops for its budget at `max_unbilled` events or bytes."""
+
+    def __new__(cls, max_unbilled: tuple[int, int], max_threads: int) -> Reader: ...
+    def add(self, descriptor: int, channel: Channel) -> None: ...
+    def remove(self, descriptor: int) -> None: ...
+    def read(
+        self, ready: Sequence[tuple[int, int]], now: float, at: float, arrivals: Arrivals
+    ) -> tuple[bytes, int, bool, list[int], list[int], list[int]]:
+        """Read the first sockets of a poll without the GIL. Return the members of `Round` in `intake/reader.rs`."""
 
 @final
 class Pattern:
@@ -166,7 +279,7 @@ class Verdicts:
 
 @final
 class Analyzer:
-    """See `garrison.analysis.run.Analyzer`. `analyze` and `analyze_batch` work without the GIL."""
+    """See `garrison.analysis.run.Analyzer`. `analyze`, `work_ahead` and `analyze_batch` work without the GIL."""
 
     def __new__(
         cls,
@@ -190,7 +303,10 @@ class Analyzer:
     def analyze(
         self, event: Arrival | Decoded, *, is_traced: bool = False
     ) -> tuple[Verdict | None, _Trace]: ...
-    def analyze_batch(self, events: Sequence[Arrival | Decoded]) -> Verdicts: ...
+    def work_ahead(self, arrivals: Arrivals) -> None:
+        """Decode a batch, and judge the events that need no memory. Any thread may call this, also several at once."""
+
+    def analyze_batch(self, arrivals: Arrivals) -> Verdicts: ...
     def replay(
         self, decoded: Decoded, access: Literal["open", "refused", "counted"], decisions: Memory
     ) -> tuple[Verdict, list[Fact]] | None:
@@ -267,7 +383,7 @@ class Session:
     def expect_replay(self, until: float) -> None:
         """Test the events that arrived before this time against the loaded checkpoints."""
 
-    def evaluate(self, position: int, events: Sequence[Arrival | Decoded]) -> tuple[Verdicts, _Reports]:
+    def evaluate(self, position: int, arrivals: Arrivals) -> tuple[Verdicts, _Reports]:
         """Evaluate a batch without the GIL, and hold the events that must wait."""
 
     def resume(self, is_patient: bool) -> tuple[Verdicts, _Reports]:

@@ -85,7 +85,9 @@ def write_and_seal(messages: Path, ruleset: Path, logs: Path, kind: Any) -> None
                 location = b"[%03d] (host-%d) any->%b" % (agent, agent, source)
                 arrivals.append(Arrival(queue.decode(), location, log, BEGIN + first / RATE))
             alerts, spool = format_batch(arrivals, file.tell())
-            file.writelines([alerts] if kind == "alerts" else (format_spool_record(each, first) for each in spool))
+            file.writelines(
+                [alerts] if kind == "alerts" else (format_spool_record(each, first) for each in spool)
+            )
     list(seal_log_file(SegmentFolder(logs, kind), read_log_file_metadata(path)))
 
 

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::event::Arrival;
 
@@ -18,6 +19,11 @@ thread_local! {
 /// Keep the message of each panic for its `Failure`, and do not print it. It may quote a log.
 pub fn keep_panic_messages() {
     set_hook(Box::new(|panic| LAST_MESSAGE.set(panic.to_string())));
+}
+
+/// A panic costs one event, so the value behind a lock stays in use.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Return the result of `work`, or the message of its panic.

@@ -1,7 +1,7 @@
 //! The path of an event through a Garrison manager. Python compiles and decides; this core repeats.
 //!
 //! ```text
-//! envelope ─▶ message
+//! socket ─▶ intake ─▶ envelope ─▶ arrival
 //! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records
 //!               │       │   │   └ sigma
 //!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
@@ -16,6 +16,7 @@ pub mod decoders;
 pub mod envelope;
 pub mod event;
 pub mod failure;
+pub mod intake;
 pub mod json;
 pub mod memory;
 pub mod packer;

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.native import Arrivals
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.correlation.messages import SHARED, Confirm, Load, LoadedScope, Poll, Polled, Receive, Save
@@ -61,7 +62,9 @@ class Session:
         self.evaluate([line.to_arrival(at or self.clock.now().timestamp(), event_id)])
 
     def evaluate(self, arrivals: list[Arrival]) -> None:
-        self.verdicts += [verdict for _, verdict in self.session.evaluate(0, arrivals).to_list()]
+        batch = Arrivals(arrivals)
+        self.analyzer.prepare_batch(batch)
+        self.verdicts += [verdict for _, verdict in self.session.evaluate(0, batch).to_list()]
         self.session.end_batch()
 
     def poll(self) -> Polled:

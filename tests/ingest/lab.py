@@ -11,11 +11,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from garrison.analysis.event import Arrival
+from garrison.analysis.native import Arrivals
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.errors import ClusterUnavailable
 from garrison.core.limits.budget import Budget
 from garrison.core.tasks import Stop, start_task
-from garrison.ingest.ports import AgentEvent, AgentServerDependencies
+from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.server import AgentServer
 from garrison.ingest.wal import WriteAheadLog
 from garrison.registry.model import Agent
@@ -57,7 +59,7 @@ class Node:
         self.known = {agent.id: agent for agent in (WEB, DB, BY_ADDRESS)}
         self.in_engine = {LATE.id: LATE}
         self.clock = FakeClock()
-        self.events: list[AgentEvent] = []
+        self.events: list[Arrival] = []
         self.statuses: list[tuple[Any, ...]] = []
         self.lost: list[str] = []
         self.sent_away: list[str] = []
@@ -134,10 +136,10 @@ class Node:
     async def assign_default_group(self, agent_id: str) -> None:
         self.assigned.append(agent_id)
 
-    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
+    def submit_events(self, batch: Arrivals) -> bool:
         self.count += len(batch)
         if self.keep_events:
-            self.events += batch
+            self.events += batch.to_list()
         return self.free.is_set()
 
     def write(self) -> None:

@@ -7,11 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from garrison.config.model import InternalOptions
-from garrison.core.errors import PeerError
 from garrison.ingest.protocol.effects import Deliver, InvalidEvent, MoreWaiting, SendMessage
 from garrison.ingest.protocol.session import ChannelSession
 from garrison.wire import agent_message, control, receipts
@@ -22,7 +19,6 @@ from garrison.wire.receipts import (
     MAX_BATCH_EVENTS,
     Agreement,
     Batch,
-    decode_batch,
     encode_batch,
 )
 from tests.agent.test_against_manager import Relay, agent_running, append, decoded, lay_out, texts
@@ -58,11 +54,10 @@ def connect(*, wants_batches: bool = True) -> ChannelSession:
 
 def test_events_of_a_batch_have_the_ids_and_ages_of_single_events() -> None:
     session, age = connect(), receipts.encode_age(240)
-    batched = session.receive(seal(VALID), 0, 5)
-    assert session.messages.last_number == b"0000000000000008" and len(batched[0].events) == 2
-    assert batched == session.receive(
-        seal(numbered(7, age + EVENTS[0])) + seal(numbered(8, age + EVENTS[1])), 0, 5
-    )
+    (batched,) = session.receive(seal(VALID), 0, 5)
+    assert session.channel.take_last_number() == 8 and len(batched.events) == 2
+    (single,) = session.receive(seal(numbered(7, age + EVENTS[0])) + seal(numbered(8, age + EVENTS[1])), 0, 5)
+    assert batched.events.to_list() == single.events.to_list()
 
 
 def test_a_batch_without_an_agreement_is_an_invalid_event() -> None:
@@ -90,32 +85,22 @@ def test_a_batch_without_an_agreement_is_an_invalid_event() -> None:
 def test_an_invalid_batch_is_dropped_with_its_reason_and_gets_no_receipt(message: bytes, reason: str) -> None:
     session = connect()
     (line,) = session.receive(seal(message, 0), 0, 0)
-    assert isinstance(line, InvalidEvent) and line.text.endswith(reason) and not session.messages.last_number
-
-
-@given(st.integers(0, len(VALID)), st.binary(max_size=8), st.integers(0, 8))
-def test_a_damaged_batch_is_refused_or_stays_within_its_message(start: int, damage: bytes, cut: int) -> None:
-    message = VALID[:start] + damage + VALID[start + cut :]
-    try:
-        batch = decode_batch(message, 64)
-    except PeerError as error:
-        assert error.reason.startswith(("it", "the"))
-    else:
-        assert message.endswith(receipts.pack_events(batch.events))
+    assert isinstance(line, InvalidEvent) and line.text.endswith(reason)
+    assert session.channel.take_last_number() is None
 
 
 def test_invalid_events_of_a_batch_give_one_log_line_and_spare_the_others() -> None:
     events = [b"", b"#!-agent shutdown ", EVENTS[0], VALID]
     line, delivery = connect().receive(seal(encode_batch(Batch(0, 0, events))), 0, 0)
     assert isinstance(line, InvalidEvent) and isinstance(delivery, Deliver)
-    assert [event.id[:20] for event in delivery.events] == [b"001-0000000000000002"]
+    assert [event.id[:20] for event in delivery.events.to_list()] == [b"001-0000000000000002"]
 
 
 @pytest.mark.parametrize("event", [b"1:a:x", b"invalid"])
 def test_a_session_ends_its_turn_by_the_events_of_its_batches(event: bytes) -> None:
     session = connect()
     effects = session.receive(seal(encode_batch(Batch(0, 0, [event] * 100))) * 5, 0, 0)
-    assert effects[-1] == MoreWaiting() and session.step_messages == 200
+    assert effects[-1] == MoreWaiting() and session.channel.step[0] == 200
 
 
 def test_a_batch_is_charged_to_the_budget_of_its_agent_by_its_events(tmp_path: Path) -> None:
@@ -129,7 +114,7 @@ def test_a_batch_is_charged_to_the_budget_of_its_agent_by_its_events(tmp_path: P
             async with agent_running(tmp_path / "agent"):
                 await until(lambda: node.events)
                 append(log, *["same line"] * 100)
-                await until(lambda: any(b"Sender over budget" in event.text for event in node.events))
+                await until(lambda: any(b"Sender over budget" in event.message for event in node.events))
                 node.write()
             assert texts(node) == ["same line"] * 100
 

@@ -242,7 +242,6 @@ class Replay:
                     self.datagrams.receive(data, Route(("127.0.0.1", number), []))
                 elif not self.transports[number].closing:
                     self.transports[number].protocol.data_received(data)
-                    self.server.driver.intake.process_buffered_data()  # the test's clock does not run
 
     async def _order(self, message: bytes) -> None:
         order = control.decode_from_manager(message)

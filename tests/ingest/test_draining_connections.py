@@ -138,7 +138,7 @@ def test_a_moved_agent_can_reconnect_while_its_old_connection_is_still_being_dra
             before = list(node.statuses)
             old.keepalive()
             old.send(b"1:a:still under way")
-            await until(lambda: [event.text for event in node.events] == [b"still under way"])
+            await until(lambda: [event.message for event in node.events] == [b"still under way"])
             assert node.statuses == before, "messages of the old connection do not change the status"
             await node.clock.advance(CLOSE_AFTER_S + 1)
             assert await old.receive() == control.FORCE_RECONNECT
@@ -195,7 +195,7 @@ def test_a_node_closed_to_new_agents_keeps_its_connected_agents(tmp_path: Path) 
             agent.keepalive()
             assert await agent.receive() == control.ACK
             here.send(b"1:a:by datagram")
-            await until(lambda: [event.text for event in node.events] == [b"by datagram"])
+            await until(lambda: [event.message for event in node.events] == [b"by datagram"])
             new = UdpAgent(DB, node.port)
             new.send(control.encode_startup("v4.14.7"))
             assert await new.receive() == control.encode_handshake_error(REFUSAL_NOT_ACCEPTING)
@@ -241,7 +241,7 @@ def test_an_agent_session_on_another_node_closes_the_older_local_session_without
             node.server.close_superseded_connection(WEB.id, "m2")
             assert node.server.count_connected_agents() == 0 and await node.server.release_agent(WEB.id)
             agent.send(b"1:a:sent before the end was seen")
-            await until(lambda: [event.text for event in node.events] == [b"sent before the end was seen"])
+            await until(lambda: [event.message for event in node.events] == [b"sent before the end was seen"])
             assert await agent.receive() == b""
             node.server.close_superseded_connection("999", "m2")
             again = await StockAgent(WEB).connect(node.port)

@@ -54,7 +54,9 @@ def test_prolonged_backpressure_closes_the_agent_port_until_the_backpressure_end
             again = await StockAgent(WEB).connect(node.port)
             assert await again.hello() == control.ACK
             again.send(b"1:a:the next one")
-            await until(lambda: [event.text for event in node.events] == [b"the last one", b"the next one"])
+            await until(
+                lambda: [event.message for event in node.events] == [b"the last one", b"the next one"]
+            )
 
     scene(play())
 
@@ -81,7 +83,7 @@ def test_nothing_that_agents_sent_is_lost_while_a_disk_hangs(tmp_path: Path, han
             agent.close()
             node.free.set()
             await until(lambda: len(node.events) == LINES)
-            assert [event.text for event in node.events] == [line[4:] for line in numbered(LINES)]
+            assert [event.message for event in node.events] == [line[4:] for line in numbered(LINES)]
 
     scene(play())
 

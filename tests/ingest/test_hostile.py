@@ -66,7 +66,7 @@ def test_hostile_peers_are_disconnected_without_affecting_a_valid_agent(
                     hostile.send_raw(encode_frame(sealed))
                 hostile.close()
             good.send(b"1:a:undisturbed")
-            await until(lambda: [event.text for event in node.events] == [b"undisturbed"])
+            await until(lambda: [event.message for event in node.events] == [b"undisturbed"])
             await until(lambda: len(node.server.driver.handover.peers) == 1)
             assert "\x1b" not in caplog.text and len(caplog.records) < 60
 
@@ -233,6 +233,6 @@ def test_an_agent_that_pings_and_never_reads_loses_only_its_own_connection(tmp_p
             await until(lambda: len(node.server.driver.handover.peers) == 1)
             node.server.driver.send_buffer_bytes = 1 << 17
             good.send(b"1:a:undisturbed")
-            await until(lambda: [event.text for event in node.events] == [b"undisturbed"])
+            await until(lambda: [event.message for event in node.events] == [b"undisturbed"])
 
     scene(play())

@@ -87,7 +87,7 @@ def test_a_connection_that_the_node_closes_between_two_polls_loses_no_event(tmp_
             agent.send(b"1:a:unread")
             (peer,) = node.server.driver.handover.peers
             peer.close()
-            assert [event.text for event in node.events] == [b"first", b"unread"]
+            assert [event.message for event in node.events] == [b"first", b"unread"]
 
     scene(play())
 
@@ -101,7 +101,7 @@ def test_an_agent_that_reconnects_between_two_polls_needs_no_check_of_its_old_co
             agent.close()
             again = await StockAgent(WEB).connect(node.port)
             assert await again.hello() == control.ACK  # a check would wait for the clock, which stands still
-            await until(lambda: [event.text for event in node.events] == [b"first", b"unread"])
+            await until(lambda: [event.message for event in node.events] == [b"first", b"unread"])
 
     scene(play())
 

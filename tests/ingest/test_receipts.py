@@ -49,8 +49,9 @@ def test_events_of_a_wazuh_agent_are_written_to_the_wal_without_sending_a_delive
 def test_the_wal_is_checkpointed_each_time_the_number_of_agents_with_a_backlog_halves() -> None:
     async def play() -> None:
         host, deps = Mock(), Mock()
+        budgets, deps.max_threads = Mock(max_unbilled=(1, 1)), 0
         intake = EventIntake(
-            host, deps, 1, Mock(), Mock(), budgets=Mock(), peers=list, on_overload=Mock(), on_recovery=Mock()
+            host, deps, 1, Mock(), Mock(), budgets=budgets, peers=list, on_overload=Mock(), on_recovery=Mock()
         )
         intake.receipts = noted = Mock()
         served: list[int] = []
@@ -59,7 +60,7 @@ def test_the_wal_is_checkpointed_each_time_the_number_of_agents_with_a_backlog_h
         )  # one agent in each round
         noted.checkpoint.side_effect = lambda *_: served.append(host.perform_effects.call_count)
         for _ in range(64):
-            intake.schedule_backlog(Mock(session=Mock(step_messages=1, step_bytes=1)))
+            intake.schedule_backlog(Mock(session=Mock(channel=Mock(step=(1, 1)))))
         await until(lambda: host.perform_effects.call_count == 64)
         assert served == [32, 48, 56, 60, 62, 63, 64]
 
@@ -84,7 +85,7 @@ def test_a_delivery_ack_is_sent_only_after_events_are_on_disk_and_covers_invalid
             while (receipt := await agent.receive()) != b"#!-written 0000000000000008":
                 assert receipt == b"#!-written 0000000000000007"
             (event,) = node.events
-            assert event.text == longest[6:] and event.id.startswith(b"001-0000000000000007")
+            assert event.message == longest[6:] and event.id.startswith(b"001-0000000000000007")
             agent.close()
 
     scene(play())
@@ -101,7 +102,7 @@ def test_garrison_agent_resends_an_event_with_the_same_id_until_the_node_acknowl
         relay = Relay(node.port)
 
         def ids(text: bytes) -> list[bytes]:
-            return [event.id for event in node.events if event.text == text]
+            return [event.id for event in node.events if event.message == text]
 
         async with running(node), relay.listening() as port:
             lay_out(home, WEB, [port], log)
@@ -126,11 +127,13 @@ def test_garrison_agent_resends_an_event_with_the_same_id_until_the_node_acknowl
 
 def test_wal_checkpoints_free_processed_records_even_if_the_agent_sends_continuously(tmp_path: Path) -> None:
     journal, peer = journal_in(tmp_path), Mock(session=Mock(agent=WEB, has_backlog=False, closed=False))
-    peer.session.messages.last_number = b""
+    peer.session.channel.take_last_number.return_value = None
     kept = EventReceipts(journal, lambda callback: callback(), lambda: None)
     for read in (b"first", b"second", b"third"):
-        kept.append_to_journal([(peer, [read])], 1.0)
-        kept.checkpoint({peer}, (), 1.0)
+        peer.session.has_backlog = False
+        kept.append_to_journal(peer, [read], 1.0)
+        peer.session.has_backlog = True
+        kept.checkpoint((), 1.0)
     assert left(tmp_path) == [b"third"]
 
 

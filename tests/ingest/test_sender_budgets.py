@@ -45,7 +45,7 @@ def test_agent_sending_long_compressible_lines_is_throttled_without_delaying_oth
             web.send(*[LONG] * 200)
             await until(lambda: node.server.intake_report().problems)
             db.send(b"1:log:ordinary")
-            await until(lambda: node.events[-1].text == b"ordinary")
+            await until(lambda: node.events[-1].message == b"ordinary")
             assert BURST <= node.count <= BURST + 10
             assert "it slows down agent 001 (web01)" in node.server.intake_report().problems[0]
             await until(lambda: node.write() or journal.unreleased_bytes == 0)
@@ -53,7 +53,7 @@ def test_agent_sending_long_compressible_lines_is_throttled_without_delaying_oth
                 "the waiting lines are kept apart from the others"
             )
             assert await advance_until(node, 202) >= (200 - BURST - 10) * len(LONG) / (100 << 10)
-            alerts = [event.text for event in node.events if event.location == b"wazuh-remoted"]
+            alerts = [event.message for event in node.events if event.location.endswith(b"->wazuh-remoted")]
             assert alerts == [b"ossec: Sender over budget: 'agent 001 (web01)'."]
             await until(lambda: node.write() or not left(tmp_path))
             await node.clock.advance(STATUS_RETENTION_S + 10)

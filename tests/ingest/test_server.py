@@ -60,11 +60,11 @@ def test_connected_agent_receives_acks_and_the_merged_config_of_its_group(tmp_pa
             agent.send(*[f"1:/var/log/auth.log:line {number}".encode() for number in range(500)])
             agent.send(control.SHUTDOWN)
             await until(lambda: len(node.events) == 501)
-            lines = [event.text for event in node.events]
+            lines = [event.message for event in node.events]
             assert lines == [f"line {number}".encode() for number in range(500)] + [
                 b"ossec: Agent stopped: 'web01->any'."
             ]
-            assert node.events[-1].location == b"wazuh-remoted"
+            assert node.events[-1].location == b"[001] (web01) any->wazuh-remoted"
             assert node.statuses == [
                 ("startup", "001", "v4.14.7"),
                 ("keepalive", "001", False),
@@ -265,7 +265,7 @@ def test_the_server_stops_reading_from_agents_under_backpressure_and_resumes_wit
             node.free.set()
             await writing
             await until(lambda: len(node.events) == 5000)
-            assert [event.text[-3:] for event in node.events[-3:]] == [b"047", b"048", b"049"]
+            assert [event.message[-3:] for event in node.events[-3:]] == [b"047", b"048", b"049"]
 
     scene(play())
 
@@ -361,7 +361,7 @@ def test_replayed_traffic_is_not_accepted(tmp_path: Path) -> None:
             await agent.connect(node.port)
             agent.send_raw(recorded)
             assert await agent.receive() == control.ACK
-            await until(lambda: [event.text for event in node.events] == [b"once"])
+            await until(lambda: [event.message for event in node.events] == [b"once"])
             agent.close()
             await until(lambda: node.server.count_connected_agents() == 0)
             await replay(node, recorded)
@@ -400,7 +400,7 @@ def test_reinstalled_agent_with_its_old_key_is_accepted_after_it_answers_a_chall
             await agent.answer()
             agent.send(*[b"1:a:" + line for line in lines[200:]])
             await until(lambda: len(node.events) == 300)
-            assert [event.text for event in node.events] == lines
+            assert [event.message for event in node.events] == lines
             agent.keepalive()
             assert [await agent.receive(), await agent.receive()] == [control.ACK, control.ACK]
 

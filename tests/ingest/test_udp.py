@@ -30,7 +30,7 @@ def test_udp_agents_get_pongs_acks_and_requests_like_tcp_agents(tmp_path: Path) 
             agent.send(STARTUP)
             assert await agent.receive() == control.ACK
             agent.send(b"1:a:over udp")
-            await until(lambda: [event.text for event in node.events] == [b"over udp"])
+            await until(lambda: [event.message for event in node.events] == [b"over udp"])
             asking = start_task(node.server.send_request("001", "com", b"getconfig"), name="ask")
             question = control.decode_from_manager(await agent.receive())
             assert isinstance(question, control.AgentRequest)
@@ -83,7 +83,7 @@ def test_a_live_tcp_connection_is_not_taken_over_by_a_datagram(tmp_path: Path) -
             other.send(STARTUP, b"1:a:not this")
             await first.answer()
             first.send(b"1:a:but this")
-            await until(lambda: [event.text for event in node.events] == [b"but this"])
+            await until(lambda: [event.message for event in node.events] == [b"but this"])
             await node.clock.advance(61)
             other.send(STARTUP)
             assert await other.receive() == control.ACK and await first.receive() == b""
@@ -146,7 +146,7 @@ def test_datagrams_of_one_agent_from_several_ports_share_its_session(tmp_path: P
             lines = [b"%d" % number for number in range(100)]
             for number, line in enumerate(lines):
                 ports[number % 4].send(b"1:a:" + line)
-            await until(lambda: [event.text for event in node.events] == lines)
+            await until(lambda: [event.message for event in node.events] == lines)
             ports[2].send(KEEPALIVE)
             assert await ports[2].receive() == control.ACK
             assert node.asked == ["777"] and node.lost == []

@@ -11,12 +11,11 @@ import pytest
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
+from garrison.analysis.native import Arrivals
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import apply_ruleset_file_changes
-from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.events import EventPipeline
-from garrison.registry.model import Agent
 from garrison.ruleset import FOLDER
 from tests.support.clock import FakeClock
 from tests.support.starter import starter_program
@@ -89,8 +88,7 @@ def test_undecodable_events_are_logged_with_their_source(
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
         analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
-        agent = Agent(id="001", name="pc\n1", ip="any", key="k")
-        pipeline.submit_events([AgentEvent(agent, "f", b"EventChannel", b"{}", 1.0)] * 2)
+        pipeline.submit_events(Arrivals([Arrival("f", b"[001] (pc\n1) any->EventChannel", b"{}", 1.0)] * 2))
         assert "2 events could not be decoded" in caplog.text
         assert r"(pc\x0a1) any->EventChannel: no Event" in caplog.text
 

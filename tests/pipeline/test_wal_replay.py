@@ -10,18 +10,19 @@ import pytest
 
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
+from garrison.analysis.native import Arrivals
 from garrison.analysis.run import Analyzer
 from garrison.config.home import Home
 from garrison.config.model import WalMode
 from garrison.core.tasks import Stop, start_task
-from garrison.ingest.protocol.message_reader import parse_agent_event
 from garrison.outputs.alert import decode_alert
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.wal_replay import EventJournals
-from garrison.wire.receipts import Batch, encode_age, encode_batch, split_sequence_number
+from garrison.wire.receipts import Batch, encode_age, encode_batch
 from tests.ingest.lab import DB, WEB
 from tests.ingest.test_receipts import numbered
+from tests.oracle.agent_messages import read_events
 from tests.support.clock import FakeClock
 from tests.support.json_lines import read_rows
 from tests.support.peers.stock_agent import StockAgent
@@ -44,7 +45,7 @@ class NodeRun(EventPipeline):
         self.sink = AlertSink(home.logs, SinkPlan(), Context(manager_name="m1"), clock)
         super().__init__(Analyzer(starter_program(), host_name=b"m1"), self.sink, lambda: 1.0)
         self.journals = EventJournals(
-            home, WalMode.DISK, self, {WEB.id: WEB}.get, self.recent.fatal.add, clock
+            home, WalMode.DISK, self, {WEB.id: WEB}.get, self.recent.add_fatal, clock
         )
         self.left = self.journals.schedule_replay()
 
@@ -59,7 +60,7 @@ class NodeRun(EventPipeline):
         )
 
     async def receive(self, *messages: bytes) -> None:
-        self.submit_events([parse_agent_event(WEB, *split_sequence_number(each), 2e9) for each in messages])
+        self.submit_events(Arrivals([read_events(WEB, each, 0, 2e9)[0] for each in messages]))
         await self.sink.flush()
 
     async def replay(self) -> None:
@@ -138,7 +139,7 @@ def test_event_resent_after_a_restart_is_deduplicated_only_if_its_alert_was_writ
 ) -> None:
     async def play() -> None:
         first, message = NodeRun(tmp_path), numbered(5, b"1:log:" + line(0))
-        first.submit_events([parse_agent_event(WEB, *split_sequence_number(message), 1e9)])
+        first.submit_events(Arrivals(read_events(WEB, message, 0, 1e9)))
         if is_written:
             await first.sink.flush()
         first.save_recent_event_ids(tmp_path / "ids")

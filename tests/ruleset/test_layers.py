@@ -18,6 +18,7 @@ from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.explain import explain_as_lines
+from garrison.analysis.native import Arrivals
 from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
@@ -34,10 +35,8 @@ from garrison.history.rehearsal.detector import Detector
 from garrison.history.rehearsal.period import ReplayPeriod
 from garrison.history.rehearsal.replay import RulesetReplay
 from garrison.incidents.grouping.signals import collect_signals
-from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.response_orders import ActiveResponseTrigger
-from garrison.registry.model import Agent
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import AT, child, rule
 from tests.correlation.lab import Session, exchange, make_master
@@ -248,7 +247,7 @@ async def test_the_first_layer_counts_an_event_once_if_the_starter_layer_waits_f
         arrival = Arrival(
             "1", b"[001] (gate) any->start%d" % number, b"ossec: Agent started: 'gate->any'.", AT
         )
-        assert not worker.session.evaluate(number, [arrival])
+        assert not worker.session.evaluate(number, Arrivals([arrival]))
         await exchange(worker, master)
     verdicts = [verdict for _, verdict in worker.session.finished]
     assert [(verdict.rule.id, verdict.fired_times) for verdict in verdicts] == [
@@ -388,11 +387,13 @@ def test_an_earlier_starter_count_joins_the_incident_of_the_stock_count_and_orde
     config, orders = ManagerConfig(responding=RespondingConfig(responses=responses)), list[ResponseOrder]()
 
     async def play() -> None:
-        clock, agent = FakeClock(), Agent(id="001", name="gate", ip="any", key="k")
+        clock = FakeClock()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="m"), clock)
         trigger = ActiveResponseTrigger(config, orders.append, clock)
         pipeline = EventPipeline(Analyzer(stock_program(), host_name=b"m"), sink, lambda: AT, trigger)
-        pipeline.submit_events([AgentEvent(agent, "1", b"/var/log/x", log.encode(), AT) for log in logs])
+        pipeline.submit_events(
+            Arrivals([Arrival("1", b"[001] (gate) any->/var/log/x", log.encode(), AT) for log in logs])
+        )
         await sink.flush()
 
     asyncio.run(play())

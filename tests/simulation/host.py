@@ -6,12 +6,13 @@ server with its sessions, and the commands. Not there: sockets, the engine itsel
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from garrison.analysis.native import Arrivals
 from garrison.cluster.admission.enrollment import find_enrollment_block_reason
 from garrison.cluster.admission.plan import AdmissionLimits
 from garrison.cluster.admission.service import Admission
@@ -38,7 +39,7 @@ from garrison.coordination.lease import Lease
 from garrison.coordination.presence import Presence
 from garrison.core.tasks import Stop, TaskSet
 from garrison.filesync.sync import SharedFiles
-from garrison.ingest.ports import AgentEvent, AgentServerDependencies
+from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.server import AgentServer
 from garrison.ingest.tcp_peer import TcpPeer
 from garrison.node.agent_coordinator import AgentCoordinator
@@ -76,7 +77,7 @@ class EventCounter:
     def __init__(self) -> None:
         self.received = 0
 
-    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
+    def submit_events(self, batch: Arrivals) -> bool:
         self.received += len(batch)
         return True
 

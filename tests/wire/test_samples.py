@@ -33,6 +33,7 @@ from garrison.wire import (
 from garrison.wire.agent_message import CipherMethod, OpenFailure
 from garrison.wire.counters import Counters, CounterVerdict
 from garrison.wire.keepalive import Keepalive, decode_keepalive, encode_keepalive
+from tests.oracle.agent_messages import decode_batch, split_age
 
 ENTRY = client_keys.KeyEntry(id="042", name="mail-7", ip="any", key="5a" * 32)
 MD5 = "0f" * 16
@@ -356,12 +357,12 @@ def test_an_enrollment_reply_with_an_invalid_key_is_refused(key: str) -> None:
 def test_only_a_late_event_carries_an_age_and_an_invalid_age_is_no_age() -> None:
     ages = [receipts.encode_age(age_s) for age_s in (-5, 0.9, 240, 1e9)]
     assert ages == [b"", b"", b"#@0003a980", b"#@ffffffff"]
-    assert receipts.split_age(b"#@0003a980" + EVENT) == (240.0, EVENT)
-    assert receipts.split_age(b"#@-003a980" + EVENT) == (0.0, b"#@-003a980" + EVENT)
+    assert split_age(b"#@0003a980" + EVENT) == (240.0, EVENT)
+    assert split_age(b"#@-003a980" + EVENT) == (0.0, b"#@-003a980" + EVENT)
 
 
 def test_a_batch_has_the_documented_bytes() -> None:
     batch = receipts.Batch(0x2A, 240.0, [b"1:a:x", b"1:b:yz"])
     message = b"#*000000000000002a0003a980" + bytes.fromhex("02000000 05000000 06000000") + b"1:a:x1:b:yz"
     assert receipts.encode_batch(batch) == message
-    assert receipts.decode_batch(message, 32) == batch
+    assert decode_batch(message, 32) == batch

@@ -94,7 +94,7 @@ impl<'r> Evaluation<'r, '_> {
         let mut walk = Walk::new(self, &mut decoded.event, Role::Local(decoded.decoder.as_deref()), first_rule);
         let verdict = match self.find_below_roots(&mut walk, roots)? {
             Some(rule) if first_rule.is_some_and(|first| first.number == rule.number) => {
-                self.memory.fired[rule.number] -= 1;
+                self.uncount_match(rule);
                 None
             }
             Some(rule) => Some(self.build_verdict(&mut walk, rule)?),
@@ -226,7 +226,7 @@ impl<'r> Evaluation<'r, '_> {
                 event.set_static(field, value.clone());
             }
         }
-        self.memory.fired[rule.number] += 1;
+        self.count_match(rule);
         let mut event = Arc::new(event);
         let mut walk = Walk::new(self, &mut event, Role::Local(decoded.decoder.as_deref()), None);
         let verdict = self.build_verdict(&mut walk, rule)?;

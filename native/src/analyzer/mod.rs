@@ -13,6 +13,8 @@
 //! for the master. A single node takes the same two steps, so that alerts do not depend on the cluster's size.
 //! Source: docs/layers.md; docs/decisions/052-one-detection-for-the-cluster.md, 068-a-native-core.md.
 
+pub mod batch;
+pub mod draft;
 pub mod gate;
 mod layers;
 pub mod trace;
@@ -29,13 +31,14 @@ use crate::event::{Arrival, Event};
 use crate::memory::Memory;
 use crate::memory::windows::list_counted;
 use crate::patterns::work_limit::WorkLimit;
-use crate::rules::Ruleset;
 use crate::rules::counts::Plans;
+use crate::rules::{Rule, Ruleset};
 use crate::sigma::SigmaCache;
 use crate::verdict::Verdict;
 use gate::{Fact, Gate, Progress};
 use trace::Trace;
 
+#[derive(Clone)]
 pub struct Options {
     /// This machine's name up to the first dot.
     pub short_name: Bytes,
@@ -91,6 +94,8 @@ struct Evaluation<'r, 'a> {
     is_new: Option<bool>,
     progress: Progress,
     facts: Vec<Fact>,
+    /// The numbers of the rules that have matched, if this is a draft.
+    matches: Option<Vec<usize>>,
     limit: WorkLimit,
     trace: Option<&'a mut Trace>,
 }
@@ -124,6 +129,7 @@ impl Analyzer {
             is_new: None,
             progress: Progress::default(),
             facts: Vec::new(),
+            matches: None,
             limit: WorkLimit::new(self.options.max_search_time),
             trace,
         }
@@ -206,6 +212,19 @@ impl Evaluation<'_, '_> {
             limit: &mut self.limit,
             trace: self.trace.as_deref_mut().map(|trace| &mut trace.get_layer().decoders),
         }
+    }
+
+    fn count_match(&mut self, rule: &Rule) {
+        self.memory.fired[rule.number] += 1;
+        if let Some(matches) = &mut self.matches {
+            matches.push(rule.number);
+        }
+    }
+
+    /// Take back the last call of `count_match`.
+    fn uncount_match(&mut self, rule: &Rule) {
+        self.memory.fired[rule.number] -= 1;
+        self.matches.as_mut().map(Vec::pop);
     }
 
     fn finish(mut self, decoded: &mut Decoded) -> Result<Judged, Progress> {

@@ -154,7 +154,7 @@ impl<'r> Evaluation<'r, '_> {
             walk.exhausted.extend(node.has_many_parents.then_some(number));
             return Ok(None);
         }
-        self.memory.fired[rule.number] += 1;
+        self.count_match(rule);
         Ok(Some(rule))
     }
 
@@ -298,8 +298,7 @@ impl<'r> Evaluation<'r, '_> {
         let (mut evidence, mut log_span_s) = (std::mem::take(&mut walk.evidence), walk.event.counted.log_span_s);
         if is_recorded && rule.ignore_s != 0 {
             // The repeated evaluation counts the match again.
-            let starts_period =
-                self.starts_period(walk.event, rule).inspect_err(|_| self.memory.fired[rule.number] -= 1)?;
+            let starts_period = self.starts_period(walk.event, rule).inspect_err(|_| self.uncount_match(rule))?;
             match walk.parent {
                 _ if starts_period => {}
                 _ if self.options.is_log_test => is_recorded = false,

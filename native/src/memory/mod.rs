@@ -20,6 +20,7 @@ use crate::event::{Event, LOCAL_AGENT, Static};
 use crate::rules::Ruleset;
 use crate::system::find_utc_offset_s;
 use crate::text::detach;
+use crate::verdict::RuleInfo;
 use first_seen::FirstSeenLines;
 use key::{Key, Kind, Part, Topic};
 use table::{MAX_WORTH, NEVER, STORED, Table, Terms, VALUE_BYTES};
@@ -106,6 +107,15 @@ impl Losses {
         self.undecoded += 1;
         self.last_refusal = (detach(location), reason);
     }
+
+    /// Add the losses of decoding in another thread.
+    pub fn add_decoding(&mut self, other: Self) {
+        self.lacking_fields += other.lacking_fields;
+        self.undecoded += other.undecoded;
+        if other.undecoded > 0 {
+            self.last_refusal = other.last_refusal;
+        }
+    }
 }
 
 /// The changed `check_diff` logs by host and rule id. An evicted log is None.
@@ -118,7 +128,7 @@ pub struct Memory {
     pub losses: Losses,
     /// The matches in this hour of each rule of `ruleset`, and of each Sigma rule by its id.
     pub fired: Vec<u64>,
-    pub sigma_fired: HashMap<u64, u64>,
+    sigma_fired: HashMap<u64, u64>,
     ruleset: Option<Arc<Ruleset>>,
     hour_ends_at: f64,
     changed_logs: ChangedLogs,
@@ -146,6 +156,14 @@ impl Memory {
             self.fired.fill(0);
             self.sigma_fired.clear();
         }
+    }
+
+    /// Count a match of each Sigma rule in a merged one, and return the matches of the leading rule in this hour.
+    pub fn count_sigma_matches(&mut self, merged: &RuleInfo) -> u64 {
+        for one in &merged.matches {
+            *self.sigma_fired.entry(one.id).or_default() += 1;
+        }
+        self.sigma_fired[&merged.id]
     }
 
     /// Store the event's log for a `check_diff` rule. Return the log before it, unless that is the same or missing.

@@ -8,19 +8,21 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
+use super::intake::Arrivals;
 use super::memory::Memory;
+use super::run;
 use super::values::{
     Object, Text, read_event, read_fact, read_verdict, to_foreign, write_arrival, write_event, write_facts,
     write_verdict,
 };
-use super::{lock, run};
+use crate::analyzer::batch::{Batch, Input};
 use crate::analyzer::gate::{Access, Progress, ReplayGate};
 use crate::analyzer::trace::{LayerTrace, Refusal, RuleTry, Trace};
 use crate::analyzer::{self, Judged, Options};
 use crate::decoders;
 use crate::decoders::tree::DecoderTry;
 use crate::event::Arrival;
-use crate::failure::{Failure, guard};
+use crate::failure::{Failure, guard, lock};
 use crate::verdict::Outcome;
 use crate::{memory, rules};
 
@@ -52,36 +54,13 @@ impl Decoded {
     }
 }
 
-/// An event of a batch: raw, or decoded by one of Python's modules.
-pub enum Input {
-    Raw(Arrival),
-    Decoded(decoders::Decoded),
-}
-
 impl FromPyObject<'_, '_> for Input {
     type Error = PyErr;
 
     fn extract(object: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
         match object.is_instance_of::<PyTuple>() {
             true => object.extract().map(Self::Raw),
-            false => Ok(Self::Decoded(object.cast::<Decoded>()?.get().0.clone())),
-        }
-    }
-}
-
-impl Input {
-    /// Return the decoded event; None for a message that is no event, or after a failure.
-    pub fn decode(
-        self,
-        analyzer: &mut analyzer::Analyzer,
-        memory: &mut memory::Memory,
-        failures: &mut Vec<Failure>,
-    ) -> Option<decoders::Decoded> {
-        match self {
-            Self::Raw(arrival) => guard(&arrival, || analyzer.decode(memory, &arrival, None))
-                .map_err(|failure| failures.push(failure))
-                .ok()?,
-            Self::Decoded(decoded) => Some(decoded),
+            false => Ok(Self::Decoded(object.cast::<Decoded>()?.get().0.clone(), None)),
         }
     }
 }
@@ -145,6 +124,10 @@ pub fn write_judged<'py>(py: Python<'py>, judged: Option<Judged>) -> PyResult<Op
 pub struct Analyzer {
     analyzer: Mutex<analyzer::Analyzer>,
     pub memory: Arc<Mutex<memory::Memory>>,
+    /// The idle analyzers of the threads that work ahead, each with its scratch memory.
+    spares: Mutex<Vec<(analyzer::Analyzer, memory::Memory)>>,
+    ruleset: Arc<rules::Ruleset>,
+    options: Options,
 }
 
 impl Analyzer {
@@ -171,7 +154,8 @@ impl Analyzer {
     ) -> Self {
         let (short_name, max_search_time) = (short_name.0, Duration::from_secs_f64(max_search_s));
         let options = Options { short_name, shares, is_log_test, tries_all, ignores_each_sender, max_search_time };
-        Self { analyzer: analyzer::Analyzer::new(ruleset.0.clone(), options).into(), memory: memory.0.clone() }
+        let analyzer = analyzer::Analyzer::new(ruleset.0.clone(), options.clone()).into();
+        Self { analyzer, memory: memory.0.clone(), spares: Mutex::default(), ruleset: ruleset.0.clone(), options }
     }
 
     fn build_event<'py>(&self, py: Python<'py>, arrival: Arrival) -> PyResult<Option<Object<'py>>> {
@@ -202,7 +186,7 @@ impl Analyzer {
             self.with(|analyzer, memory| {
                 let mut decoded = match event {
                     Input::Raw(arrival) => analyzer.decode(memory, &arrival, trace.as_mut())?,
-                    Input::Decoded(decoded) => decoded,
+                    Input::Decoded(decoded, _) => decoded,
                 };
                 Some(analyzer.apply_rules(memory, &mut decoded, trace.as_mut()).verdict)
             })
@@ -210,21 +194,44 @@ impl Analyzer {
         Ok((verdict.map(|verdict| write_verdict(py, &verdict)).transpose()?, trace.map(to_rows).unwrap_or_default()))
     }
 
-    fn analyze_batch(&self, py: Python, events: Vec<Input>) -> PyResult<Verdicts> {
-        let mut verdicts = Verdicts { outcomes: Vec::with_capacity(events.len()), failures: Vec::new() };
+    fn work_ahead(&self, py: Python, arrivals: &Arrivals) -> PyResult<()> {
+        let work = || {
+            let (spare, mut batch) = (lock(&self.spares).pop(), arrivals.take());
+            let (mut analyzer, mut scratch) = spare.unwrap_or_else(|| {
+                (analyzer::Analyzer::new(self.ruleset.clone(), self.options.clone()), memory::Memory::default())
+            });
+            batch.work_ahead(&mut analyzer, &mut scratch);
+            *arrivals.lock() = batch;
+            let losses = std::mem::take(&mut scratch.losses);
+            lock(&self.spares).push((analyzer, scratch));
+            // The lock is taken for each batch of the event loop, so most calls should not wait for it.
+            if losses.undecoded + losses.lacking_fields > 0 {
+                lock(&self.memory).losses.add_decoding(losses);
+            }
+        };
+        py.detach(|| run(work))
+    }
+
+    fn analyze_batch(&self, py: Python, arrivals: &Arrivals) -> PyResult<Verdicts> {
+        let Batch { inputs, mut failures } = arrivals.take();
+        let mut outcomes = Vec::with_capacity(inputs.len());
         py.detach(|| {
             self.with(|analyzer, memory| {
-                for event in events {
-                    let Some(mut decoded) = event.decode(analyzer, memory, &mut verdicts.failures) else { continue };
+                for input in inputs {
+                    let Some((mut decoded, draft)) = input.decode(analyzer, memory, &mut failures) else { continue };
                     let arrival = decoded.arrival.clone();
-                    match guard(&arrival, || analyzer.apply_rules(memory, &mut decoded, None).verdict) {
-                        Ok(verdict) => verdicts.outcomes.push(Outcome { arrival: Some(arrival), verdict }),
-                        Err(failure) => verdicts.failures.push(failure),
+                    let judge = || {
+                        let adopted = draft.and_then(|draft| analyzer.adopt(memory, &decoded, *draft));
+                        adopted.unwrap_or_else(|| analyzer.apply_rules(memory, &mut decoded, None)).verdict
+                    };
+                    match guard(&arrival, judge) {
+                        Ok(verdict) => outcomes.push(Outcome { arrival: Some(arrival), verdict }),
+                        Err(failure) => failures.push(failure),
                     }
                 }
             })
         })?;
-        Ok(verdicts)
+        Ok(Verdicts { outcomes, failures })
     }
 
     fn replay<'py>(

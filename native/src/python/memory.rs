@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use pyo3::prelude::*;
 
-use super::lock;
 use super::values::Text;
+use crate::failure::lock;
 use crate::memory;
 use crate::memory::key::Kind;
 

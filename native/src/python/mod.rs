@@ -4,14 +4,13 @@
 
 mod analyzer;
 mod envelope;
+mod intake;
 mod memory;
 mod patterns;
 mod records;
 mod session;
 mod sigma;
 mod values;
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use pyo3::create_exception;
 use pyo3::exceptions::PyException;
@@ -27,11 +26,6 @@ create_exception!(
     PyException,
     "A panic of the core. The text names its place in the source."
 );
-
-/// A panic costs one event, so the value behind a lock stays in use.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Return the result of `work`. A panic becomes `CoreFault`, which `except Exception` catches.
 fn run<T>(work: impl FnOnce() -> T) -> PyResult<T> {
@@ -62,6 +56,7 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<records::RecordWriter>()?;
     module.add_class::<session::Session>()?;
     module.add_class::<session::Loader>()?;
+    intake::add_to(module)?;
     sigma::add_to(module)?;
     patterns::add_to(module)
 }

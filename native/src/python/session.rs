@@ -4,9 +4,11 @@ use std::sync::Mutex;
 
 use pyo3::prelude::*;
 
-use super::analyzer::{Analyzer, Decoded, Input, Verdicts, write_judged};
-use super::lock;
+use super::analyzer::{Analyzer, Decoded, Verdicts, write_judged};
+use super::intake::Arrivals;
 use super::values::{Object, Text, write_arrival, write_facts};
+use crate::analyzer::batch::Batch;
+use crate::failure::lock;
 use crate::memory::table::{ScopeName, Table};
 use crate::sharing::held::{HeldEvents, Question, Report, Results, Scopes, Standing};
 use crate::sharing::{ALONE, SHARED, scope_log};
@@ -89,13 +91,14 @@ impl Session {
         &mut self,
         py: Python<'py>,
         position: u64,
-        events: Vec<Input>,
+        arrivals: &Arrivals,
     ) -> PyResult<(Verdicts, Vec<ReportRow<'py>>)> {
-        let mut results = Results { outcomes: Vec::with_capacity(events.len()), ..Results::default() };
+        let Batch { inputs, failures } = arrivals.take();
+        let mut results = Results { outcomes: Vec::with_capacity(inputs.len()), reports: Vec::new(), failures };
         py.detach(|| {
             self.analyzer.get().with(|analyzer, memory| {
-                for event in events {
-                    if let Some(decoded) = event.decode(analyzer, memory, &mut results.failures) {
+                for input in inputs {
+                    if let Some(decoded) = input.decode(analyzer, memory, &mut results.failures) {
                         self.held.evaluate(analyzer, memory, decoded, position, &mut results);
                     }
                 }

@@ -26,6 +26,7 @@ use indexmap::IndexMap;
 
 use super::scope_log::{Faults, ROW_BYTES, ScopeLog, TakenCheckpoint};
 use super::{ALONE, SHARED};
+use crate::analyzer::draft::Draft;
 use crate::analyzer::gate::{Fact, Gate, Progress, Wait};
 use crate::analyzer::{Analyzer, Judged};
 use crate::decoders::Decoded;
@@ -117,6 +118,7 @@ pub struct Results {
 
 struct HeldEvent {
     decoded: Decoded,
+    draft: Option<Box<Draft>>,
     /// The number of events before its batch.
     position: u64,
     held_at: f64,
@@ -363,13 +365,14 @@ impl HeldEvents {
         &mut self,
         analyzer: &mut Analyzer,
         memory: &mut Memory,
-        decoded: Decoded,
+        (decoded, draft): (Decoded, Option<Box<Draft>>),
         position: u64,
         results: &mut Results,
     ) {
         let (held_at, sender) = (self.scopes.standing.now, decoded.event.sender_id().clone());
         let mut held = HeldEvent {
             decoded,
+            draft,
             position,
             held_at,
             progress: Progress::default(),
@@ -440,7 +443,7 @@ impl HeldEvent {
         results: &mut Results,
     ) -> bool {
         let (arrival, progress) = (self.decoded.arrival.clone(), std::mem::take(&mut self.progress));
-        let Self { held_at, question, decisions, decoded, .. } = self;
+        let Self { held_at, question, decisions, decoded, draft, .. } = self;
         let mut gate = NodeGate {
             scopes,
             arrival: &arrival,
@@ -450,7 +453,11 @@ impl HeldEvent {
             forced_scope: None,
             needs_master: false,
         };
-        match guard(&arrival, || analyzer.evaluate(memory, decoded, &mut gate, progress)) {
+        let evaluate = || match draft.take().and_then(|draft| analyzer.adopt(memory, decoded, *draft)) {
+            Some(judged) => Ok(judged),
+            None => analyzer.evaluate(memory, decoded, &mut gate, progress),
+        };
+        match guard(&arrival, evaluate) {
             Ok(Ok(Judged { verdict, facts })) => {
                 results.reports.extend((!facts.is_empty()).then(|| Report::Facts(arrival.clone(), facts)));
                 results.outcomes.push(Outcome { arrival: Some(arrival), verdict });

@@ -89,6 +89,10 @@ impl SigmaRules {
         self.rules.is_empty()
     }
 
+    pub fn has_correlations(&self) -> bool {
+        !self.correlations.is_empty()
+    }
+
     /// Return the rules in the order of `SigmaProgram.rules`.
     pub fn list_infos(&self) -> impl Iterator<Item = &Arc<RuleInfo>> {
         self.rules.iter().map(|rule| &rule.info)
@@ -207,13 +211,10 @@ impl SigmaRun<'_> {
             self.cache.combinations.clear();
         }
         let info = self.cache.combinations.entry(alerting).or_insert_with_key(|key| self.rules.merge(key).into());
-        for one in &info.matches {
-            *self.memory.sigma_fired.entry(one.id).or_default() += 1;
-        }
         Some(Verdict {
             rule: Some(info.clone()),
             description: info.description.clone(),
-            fired_times: self.memory.sigma_fired[&info.id],
+            fired_times: self.memory.count_sigma_matches(info),
             is_recorded: true,
             is_alert: info.is_logged,
             is_mailed: info.is_mailed,

@@ -38,7 +38,7 @@ class SinkPlan:
     rotation: Rotation = NO_ROTATION
     sign: bool = True
     compress: bool = True
-    flush_interval_s: float = 0.02
+    flush_interval_s: float = 0.002
     """The shortest time between two writes. Records that come later than this are written at once."""
     sync_every_s: float = 1.0
     """Time between two syncs. A power failure may lose the alerts since the last one."""

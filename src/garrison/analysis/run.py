@@ -16,7 +16,7 @@ from garrison.analysis import native
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.module_json import NoEvent, StateOnly
-from garrison.analysis.native import Decoded, Verdicts
+from garrison.analysis.native import Arrivals, Decoded, Verdicts
 from garrison.analysis.program import Program
 from garrison.analysis.state import DEFAULT_BYTES, State
 from garrison.analysis.tables import load_into_core
@@ -33,6 +33,8 @@ MAX_SEARCH_S: Final = 0.2
 
 MAX_REPORTED_BYTES: Final = 2_000
 """The part of a failed event that the log keeps for a report of the fault."""
+
+_MODULE_QUEUES: Final = "".join(MODULES)
 
 log = logging.getLogger(__name__)
 
@@ -83,7 +85,13 @@ class Analyzer:
 
     def analyze_batch(self, arrivals: Iterable[Arrival]) -> Verdicts:
         """Return the verdicts of raw events, which stay in the core. An event that fails is logged and counted."""
-        return self.report_failures(self.core.analyze_batch(self.prepare_batch(arrivals)))
+        batch = Arrivals(list(arrivals))
+        self.prepare_batch(batch)
+        return self.analyze_prepared(batch)
+
+    def analyze_prepared(self, batch: Arrivals) -> Verdicts:
+        """Return the verdicts of a batch after `prepare_batch`. An event that fails is logged and counted."""
+        return self.report_failures(self.core.analyze_batch(batch))
 
     def decode(self, arrival: Arrival) -> Decoded | None:
         """Return the event as the first layer decodes it; None as for `analyze`."""
@@ -107,20 +115,18 @@ class Analyzer:
             return None
         return self.core.adopt(arrival, event)
 
-    def prepare_batch(self, arrivals: Iterable[Arrival]) -> list[Arrival | Decoded]:
-        """Return the events of a batch as the core takes them. An event that fails is logged and counted."""
-        events: list[Arrival | Decoded] = []
-        for arrival in arrivals:
-            if arrival[0] not in MODULES:
-                events.append(arrival)
-                continue
-            try:
-                if (event := self.prepare(arrival)) is not None:
-                    events.append(event)
-            except Exception:  # a bug that one event triggers must not cost the others their verdicts
-                self.state.failed += 1
-                log.exception("An event could not be analyzed.")
-        return events
+    def prepare_batch(self, batch: Arrivals) -> None:
+        """Decode those events of a batch whose module Python has. An event that fails is logged and counted."""
+        if arrivals := batch.select(_MODULE_QUEUES):
+            batch.replace(_MODULE_QUEUES, [self._decode_or_report(arrival) for arrival in arrivals])
+
+    def _decode_or_report(self, arrival: Arrival) -> Decoded | None:
+        try:
+            return self.decode(arrival)
+        except Exception:  # a bug that one event triggers must not cost the others their verdicts
+            self.state.failed += 1
+            log.exception("An event could not be analyzed.")
+            return None
 
     def report_failures(self, verdicts: Verdicts) -> Verdicts:
         """Log and count the events of a batch that failed in the core, and return the batch."""

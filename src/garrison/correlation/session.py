@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import replace
 from hashlib import blake2b
 from typing import Any, TypeVar, cast
@@ -27,7 +27,7 @@ from msgspec.structs import astuple
 
 from garrison.analysis import native
 from garrison.analysis.event import LOCAL_AGENT, Arrival, Fact, Verdict
-from garrison.analysis.native import MASTER_WAIT_S, Loader, Verdicts
+from garrison.analysis.native import MASTER_WAIT_S, Arrivals, Loader, Verdicts
 from garrison.analysis.run import Analyzer
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -143,12 +143,11 @@ class DetectionSession:
         """Test the events that have arrived until now against the checkpoints, because the last run had them."""
         self._core.expect_replay(self._clock.now().timestamp())
 
-    def evaluate(self, position: int, arrivals: Iterable[Arrival]) -> Verdicts:
-        """Return the verdicts of the events that do not wait. `position` is the number of events before this batch."""
+    def evaluate(self, position: int, batch: Arrivals) -> Verdicts:
+        """Return the verdicts of a prepared batch, but for events that wait. `position` counts the events before it."""
         self._read_clock()
-        events = self._analyzer.prepare_batch(arrivals)
         self._update_standing()
-        return self._take_results(*self._core.evaluate(position, events))
+        return self._take_results(*self._core.evaluate(position, batch))
 
     def end_batch(self) -> None:
         """Count the facts that are due. Call this after the batch's verdicts are written, which come first."""

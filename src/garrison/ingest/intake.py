@@ -1,8 +1,9 @@
 """Receives the data that agents send, and passes their events to the node's event sink, with backpressure.
 
-    poller ──▶ receive ──▶ process_buffered_data ──▶ the session ──▶ buffer_events ──▶ flush_events ──▶ EventSink
+    a round of the core: sockets ──▶ journal ──▶ events ────────────────▶ flush_events ──▶ EventSink
+                                       other messages ──▶ the session ──▶ buffer_events ──┘
 
-Reads are collected for some milliseconds and processed together. When the node has no room for more events, the
+Python sees a round, and not its ordinary events. When the node has no room for more events, the
 connections that sent them are not read until there is room again. While the event journal is full, no connection is
 read. An agent that exceeds its rate limit is paused without affecting other agents.
 """
@@ -10,15 +11,17 @@ read. An agent that exceeds its rate limit is paused without affecting other age
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
+from garrison.analysis.event import Arrival
+from garrison.analysis.native import MAX_STEP_BYTES, MAX_STEP_MESSAGES, Arrivals, Reader
 from garrison.core.clock import resolve_timer
 from garrison.core.limits.scheduler import FairScheduler
 from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import TaskSet, wait_for_first
-from garrison.ingest.ports import AgentEvent, AgentServerDependencies
-from garrison.ingest.protocol.effects import Deliver
+from garrison.ingest.ports import AgentServerDependencies
+from garrison.ingest.protocol.session import ChannelSession
 from garrison.ingest.read_poller import ReadPoller
 from garrison.ingest.receipts import EventReceipts
 from garrison.ingest.sender_budgets import SenderBudgets
@@ -27,31 +30,22 @@ from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
 from garrison.ingest.wal import MAX_UNRELEASED_BYTES_FOR_UDP, WriteAheadLog
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import PONG
+from garrison.wire.event_line import format_agent_location
 
 MAX_FULL_S = 10.0
 """Time for which the event queue may be full before agents are handed over to other nodes."""
 
-READ_BATCH_S = 0.025
-"""Socket reads are collected for this time and then processed together."""
+ROUND_PAUSE_S = 0.005
+"""The pause between two rounds while data comes more often than this. A longer one saves CPU time, and delays alerts.
 
-LOADED_BATCH_S, HIGH_LOAD = 0.05, 0.75
-"""Reads are collected for this longer time after a batch whose work took that share of its time.
-
-An event of a large batch takes less CPU time, because the processor's caches keep the code of each stage.
+A killed node loses what agents without receipts have sent in that time.
 """
 
-MIN_BUSY_READS = 25
-"""After a batch with this many reads, the sockets are read only at the end of the next one.
-
-That saves a wakeup and a write to the journal for each event. A killed node then also loses what agents without
-receipts have sent in that time.
-"""
+CHECKPOINT_INTERVAL_S = 0.05
+"""The time between two checkpoints while rounds follow each other."""
 
 MAX_BATCH_SIZE = 512
-"""Maximum number of peers or events that are processed together."""
-
-MAX_RECEIVED_BYTES = 1 << 20
-"""Maximum size of the received data that waits to be processed."""
+"""The events of sessions are passed on at this number."""
 
 MAX_UDP_OVERFLOW_BYTES = 16 << 20
 """Maximum total size of the UDP events that are still accepted while the event queue is full.
@@ -71,6 +65,18 @@ Such an agent disconnects after six seconds without a heartbeat.
 """
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
+
+
+def make_agent_notice(agent: Agent, text: bytes, at: float) -> Arrivals:
+    """Return an event that the server makes about an agent."""
+    return Arrivals(
+        [Arrival("1", format_agent_location(agent.id, agent.name, agent.ip, b"wazuh-remoted"), text, at)]
+    )
+
+
+def _has_had_turn(session: ChannelSession) -> bool:
+    messages, size_bytes = session.channel.step
+    return messages >= MAX_STEP_MESSAGES or size_bytes >= MAX_STEP_BYTES
 
 
 class EventIntake:
@@ -104,24 +110,20 @@ class EventIntake:
         self._on_overload = on_overload
         self._on_recovery = on_recovery
         self._scheduler: FairScheduler[Peer] = FairScheduler()
-        self._is_round_scheduled = False
+        self._is_backlog_scheduled = False
         self._turns_since_checkpoint = 0
-        self._received: dict[TcpPeer, list[bytes]] = {}
-        self._received_at = 0.0
-        self.poller: ReadPoller[TcpPeer] = ReadPoller(self.receive)
-        self._batch_timer: asyncio.TimerHandle | None = None
-        self._reads_before_batch = 0
-        self._batch_s = READ_BATCH_S
+        reader = Reader(budgets.max_unbilled, deps.max_threads)
+        self.poller: ReadPoller[TcpPeer] = ReadPoller(reader, self._read_after_idle_time)
+        self._round_timer: asyncio.TimerHandle | None = None
+        self._woken_at = self._checkpoint_due_at = float("-inf")
         self.receipts = (
             EventReceipts(deps.journal, deps.after_written, self._schedule_backlog_processing)
             if deps.journal
             else None
         )
-        self._received_bytes = 0
-        self._received_frames = 0
-        self._events: list[AgentEvent] = []
+        self._events = Arrivals()
         self._senders: set[Peer] = set()
-        """Peers that sent the events in `_events`."""
+        """Peers whose sessions have added events to `_events`."""
         self._flushed_count = 0
         self._is_full = False
         self._overflow_bytes = 0
@@ -137,57 +139,104 @@ class EventIntake:
 
     # -- data ---------------------------------------------------------------------------------------------------
 
-    def receive(self, reads: list[tuple[TcpPeer, bytes]]) -> None:
-        """Journal and buffer data from the TCP connections of authenticated agents, one read of each.
+    def _read_after_idle_time(self) -> None:
+        """Read at once. If the last such call was a moment ago, let the next rounds follow by a timer."""
+        now = asyncio.get_running_loop().time()
+        is_busy, self._woken_at = now - self._woken_at < ROUND_PAUSE_S, now
+        if self._round_timer is not None:
+            return  # the event loop saw the data before the poller was muted
+        self._read_round()
+        self._schedule_backlog_processing()
+        if is_busy:
+            self.poller.set_muted(True)
+            self._round_timer = asyncio.get_running_loop().call_later(ROUND_PAUSE_S, self._read_by_timer)
 
-        The data is processed in a batch within `LOADED_BATCH_S`.
-        """
-        received = self._received
-        if self._batch_timer is None:
-            self._begin_batch(READ_BATCH_S)
-        if not received:
-            self._received_at = self._host.unix_time()
-        framed = [(peer, peer.session.split_frames(data)) for peer, data in reads]
-        if self.receipts is not None:
-            self.receipts.append_to_journal(framed, self._received_at, received)
-            self._pause_agents_if_journal_full()
-        for peer, envelopes in framed:
-            self._received_frames += len(envelopes)
-            if peer in received:
-                received[peer] += envelopes
-            else:
-                received[peer] = envelopes
-        self.reads += len(reads)
-        self._report_received_event_count()
-        self._received_bytes += sum([len(data) for _, data in reads])
-        if len(received) >= MAX_BATCH_SIZE or self._received_bytes >= MAX_RECEIVED_BYTES:
-            self.process_buffered_data()
-
-    def _begin_batch(self, duration_s: float) -> None:
-        self._reads_before_batch = self.reads
-        self._batch_timer = asyncio.get_running_loop().call_later(duration_s, self._end_batch)
-
-    def _end_batch(self) -> None:
-        """Process the batch. After a busy one, the next batch begins at once and reads only at its end."""
-        loop, is_busy = asyncio.get_running_loop(), False
-        ended_at = loop.time()
+    def _read_by_timer(self) -> None:
+        loop, has_more = asyncio.get_running_loop(), None
         try:
-            has_more = self.poller.is_muted and self.poller.poll()
-            is_busy = not has_more and self.reads - self._reads_before_batch >= MIN_BUSY_READS
-            self.process_buffered_data()
+            has_more = self._read_round()
         finally:
-            self._batch_timer = None
-            self.poller.set_muted(is_busy)
-            work_s = loop.time() - ended_at
-            self._batch_s = LOADED_BATCH_S if is_busy and work_s > HIGH_LOAD * self._batch_s else READ_BATCH_S
-            if is_busy:
-                self._begin_batch(max(0.0, self._batch_s - work_s))
+            if has_more is None:
+                self._round_timer = None
+                self.poller.set_muted(False)
+            else:
+                self._round_timer = loop.call_later(0 if has_more else ROUND_PAUSE_S, self._read_by_timer)
+        if has_more is None or loop.time() >= self._checkpoint_due_at:
+            self._checkpoint_due_at = loop.time() + CHECKPOINT_INTERVAL_S
+            self._schedule_backlog_processing()
+
+    def _read_round(self) -> bool | None:
+        """Read the sockets, and pass on their events. Return True if data may be left, and None if there was none."""
+        now, at = self._host.now(), self._host.unix_time()
+        if (result := self.poller.read(now, at, self._events)) is None:
+            return None
+        self.reads += len(result.senders)
+        stopped = self.poller.find_connections(result.stopped) if result.stopped else ()
+        ended = self.poller.find_connections(result.ended) if result.ended else ()
+        if self.receipts is not None:
+            self.receipts.append_round(result.records, stopped, at)
+        if stopped:
+            self._serve_stopped_peers(stopped, now, at)
+        self.flush_events(result.senders)
+        self._pause_agents_if_journal_full()
+        for peer in ended:
+            peer.close()
+        return result.has_more
+
+    def _serve_stopped_peers(self, peers: Iterable[TcpPeer], now: float, at: float) -> None:
+        """Charge their budgets, and pass the messages that the core has left to their sessions."""
+        self._reports.is_batching = True
+        try:
+            for peer in peers:
+                self._senders.add(peer)
+                self._charge_budget(peer, now)
+                session = peer.session
+                if not session.has_backlog:
+                    if session.channel.is_broken:
+                        self._take_turn(peer, now, at)
+                elif self._scheduler.is_budget_exhausted or peer in self._slowed or _has_had_turn(session):
+                    self.schedule_backlog(peer)
+                    peer.pause()
+                else:
+                    self._take_turn(peer, now, at)
+        finally:
+            self._reports.is_batching = False
+        self._reports.flush()
+
+    def _take_turn(self, peer: Peer, now: float, at: float) -> None:
+        try:
+            effects = peer.session.process_backlog(now, at)
+            self._scheduler.count_messages(*peer.session.channel.step)
+            self._host.perform_effects(peer, effects)
+        except Exception:
+            # A bug of ours ends this connection and keeps the data of the others.
+            log.exception("The data of the agent at %s could not be processed.", peer.source)
+            peer.session.closed = True
+            peer.close()
+
+    def receive(self, peer: TcpPeer, data: bytes) -> None:
+        """Journal and process data of a bound agent that was read outside of a round."""
+        now, at = self._host.now(), self._host.unix_time()
+        envelopes = peer.session.split_frames(data)
+        self.reads += 1
+        if self.receipts is not None:
+            self.receipts.append_to_journal(peer, envelopes, at)
+            self._pause_agents_if_journal_full()
+        self._host.perform_effects(peer, peer.session.receive_envelopes(envelopes, now, at))
+        self.flush_events()
+        self._schedule_backlog_processing()
+
+    def close_ended_connections(self) -> None:
+        """Notice now which connections have ended, even between two rounds."""
+        if self.poller.is_muted:
+            self._read_round()
+            self._read_round()  # a socket shows its end only after its last data
 
     def close(self) -> None:
         """Stop reading. All connections must be closed."""
-        if self._batch_timer is not None:
-            self._batch_timer.cancel()
-            self._batch_timer = None
+        if self._round_timer is not None:
+            self._round_timer.cancel()
+            self._round_timer = None
         self.poller.close()
 
     def journal_messages_read_before_bind(self, peer: Peer) -> None:
@@ -198,14 +247,14 @@ class EventIntake:
         Call this just before `ChannelSession.on_bind_result`.
         """
         if self.receipts is not None and (envelopes := peer.session.list_messages_received_before_bind()):
-            self.receipts.append_to_journal([(peer, envelopes)], self._host.unix_time())
+            self.receipts.append_to_journal(peer, envelopes, self._host.unix_time())
             self._pause_agents_if_journal_full()
             self._schedule_backlog_processing()
 
     def journal_datagram(self, peer: Peer, envelope: bytes, received_at: float) -> None:
         """Append a UDP event to the event journal, unless the peer's datagrams are being dropped."""
         if self.receipts is not None and not self._should_drop_datagrams(peer):
-            self.receipts.append_to_journal([(peer, [envelope])], received_at)
+            self.receipts.append_to_journal(peer, [envelope], received_at)
             self._pause_agents_if_journal_full()
 
     def _should_drop_datagrams(self, peer: Peer) -> bool:
@@ -257,33 +306,6 @@ class EventIntake:
         if not self._is_full:
             self._on_recovery()
 
-    def process_buffered_data(self) -> None:
-        """Pass all buffered data to the sessions of its peers, and flush the resulting events."""
-        if self._reports.is_batching or not self._received:
-            return
-        received, self._received = self._received, {}
-        self._received_bytes = self._received_frames = 0
-        self._reports.is_batching = True
-        now, at = self._host.now(), self._received_at  # as in the journal, so that a replay is recognized
-        try:
-            for peer, envelopes in received.items():
-                try:
-                    must_wait = self._scheduler.is_budget_exhausted and peer.session.is_bound
-                    effects = peer.session.receive_envelopes(envelopes, now, at, defer=must_wait)
-                    if len(effects) == 1 and isinstance(only := effects[0], Deliver):
-                        self._buffer_admitted_events(peer, only.events, now)  # most reads are only events
-                    else:
-                        self._host.perform_effects(peer, effects)
-                except Exception:
-                    # A bug of ours ends this connection and keeps the data of the others.
-                    log.exception("The data of the agent at %s could not be processed.", peer.source)
-                    peer.abort()
-        finally:
-            self._reports.is_batching = False
-        self._reports.flush()
-        self.flush_events()
-        self._schedule_backlog_processing()
-
     # -- turns --------------------------------------------------------------------------------------------------
 
     def schedule_backlog(self, peer: Peer) -> None:
@@ -293,20 +315,18 @@ class EventIntake:
             self._schedule_backlog_processing()
 
     def _schedule_backlog_processing(self) -> None:
-        if not self._is_round_scheduled:
-            self._is_round_scheduled = True
+        if not self._is_backlog_scheduled:
+            self._is_backlog_scheduled = True
             asyncio.get_running_loop().call_soon(self._process_peer_backlogs)
 
     def _process_peer_backlogs(self) -> None:
-        self._is_round_scheduled = False
+        self._is_backlog_scheduled = False
         self._scheduler.begin_iteration()
         now, at = self._host.now(), self._host.unix_time()
         while (peer := self._scheduler.pop_next_peer()) is not None:
             self._turns_since_checkpoint += 1
             if peer not in self.paused and peer not in self._slowed:
-                effects = peer.session.process_backlog(now, at)
-                self._scheduler.count_messages(peer.session.step_messages, peer.session.step_bytes)
-                self._host.perform_effects(peer, effects)
+                self._take_turn(peer, now, at)
         # A checkpoint visits every waiting peer. One in each round would take the time that an overloaded node lacks.
         if self._turns_since_checkpoint >= len(self._scheduler):
             self.checkpoint()
@@ -376,9 +396,7 @@ class EventIntake:
     def _report_rate_limit_exceeded(self, agent: Agent) -> None:
         def emit_alert(text: str) -> None:
             log.warning("Agent '%s' (%s) sends more than its budget allows.", agent.name, agent.id)
-            self._events.append(
-                AgentEvent(agent, "1", b"wazuh-remoted", text.encode(), self._host.unix_time())
-            )
+            self._events.take_from(make_agent_notice(agent, text.encode(), self._host.unix_time()))
             self._schedule_backlog_processing()
 
         self.budgets.record_rate_limit_exceeded(
@@ -404,51 +422,53 @@ class EventIntake:
 
     # -- events -------------------------------------------------------------------------------------------------
 
-    def buffer_events(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
+    def buffer_events(self, peer: Peer, events: Arrivals) -> None:
         """Buffer a peer's events for the event sink.
 
         UDP events are dropped if there is no room for them, or if the agent exceeds its rate limit.
         """
         if peer.is_udp and self._should_drop_datagrams(peer):
-            self.dropped_events += len(events)
+            self._drop_events(peer, events)
             return
         if peer.is_udp and self._is_full:
             if self._overflow_bytes >= MAX_UDP_OVERFLOW_BYTES:
-                self.dropped_events += len(events)
+                self._drop_events(peer, events)
                 return
-            self._overflow_bytes += sum(
-                len(event.location) + len(event.text) + EVENT_OVERHEAD_BYTES for event in events
-            )
+            self._overflow_bytes += events.measure_bytes() + EVENT_OVERHEAD_BYTES * len(events)
             if self._overflow_bytes >= MAX_UDP_OVERFLOW_BYTES:
                 log.warning("Message queue is full (%d). Events may be lost.", self._queue_size)
         self._schedule_backlog_processing()
-        self._buffer_admitted_events(peer, events, self._host.now())
-
-    def _buffer_admitted_events(self, peer: Peer, events: tuple[AgentEvent, ...], now: float) -> None:
-        """Buffer events, and charge them to this iteration's quota and to their agent's rate limit."""
         self._scheduler.count_events(len(events))
-        self._events += events
+        self._events.take_from(events)
         self._senders.add(peer)
-        if self._has_budgets:
-            agent, size_bytes = events[0].agent, 0
-            for event in events:
-                size_bytes += len(event.text) + len(event.location)
-            if wait_s := self.budgets.charge(agent.id, len(events), size_bytes, now):
-                self._slow_down(peer, agent, wait_s)
-        if len(self._events) >= MAX_BATCH_SIZE:
+        self._charge_budget(peer, self._host.now())
+        if len(self._events) >= MAX_BATCH_SIZE and not self._reports.is_batching:
             self.flush_events()
 
-    def flush_events(self) -> None:
-        """Pass all buffered events to the event sink.
+    def _drop_events(self, peer: Peer, events: Arrivals) -> None:
+        self.dropped_events += len(events)
+        peer.session.channel.take_unbilled()  # dropped events cost their sender nothing
+
+    def _charge_budget(self, peer: Peer, now: float) -> None:
+        agent, (events, size_bytes) = peer.session.agent, peer.session.channel.take_unbilled()
+        if events and self._has_budgets and agent is not None:
+            if wait_s := self.budgets.charge(agent.id, events, size_bytes, now):
+                self._slow_down(peer, agent, wait_s)
+
+    def flush_events(self, polled_senders: Sequence[int] = ()) -> None:
+        """Pass all buffered events to the event sink. `polled_senders` are the sockets of a round that has added some.
 
         If the sink is then full, stop reading from their senders until it has room.
         """
-        events, self._events = self._events, []
         senders, self._senders = self._senders, set()
-        self._flushed_count += len(events)
-        self._report_received_event_count()
-        if not events or self._deps.events.submit_events(events):
+        if not self._events:
             return
+        events, self._events = self._events, Arrivals()
+        self._flushed_count += len(events)
+        self._deps.count(self._flushed_count)
+        if self._deps.events.submit_events(events):
+            return
+        senders.update(self.poller.find_connections(polled_senders))
         self.paused |= senders
         for peer in senders:
             peer.pause()
@@ -466,14 +486,7 @@ class EventIntake:
         self.flush_events()
         self._turns_since_checkpoint = 0
         if self.receipts is not None:
-            self.receipts.checkpoint(self._received, self._slowed, self._host.unix_time())
-
-    def _report_received_event_count(self) -> None:
-        """Report the number of events received since the start.
-
-        An unprocessed frame counts as one event, because nearly all frames are events.
-        """
-        self._deps.count(self._flushed_count + len(self._events) + self._received_frames)
+            self.receipts.checkpoint(self._slowed, self._host.unix_time())
 
     async def _resume_when_event_sink_has_room(self) -> None:
         waits, dropped_before = TaskSet("room"), self.dropped_events

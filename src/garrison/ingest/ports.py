@@ -1,4 +1,4 @@
-"""The interfaces through which the agent server uses the other parts of a node, and the events that it delivers."""
+"""The interfaces through which the agent server uses the other parts of a node."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import Annotated, Protocol
 
 from msgspec import Meta, Struct
 
+from garrison.analysis.native import Arrivals
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.limits.budget import Budget
@@ -18,26 +19,6 @@ from garrison.ingest.wal import WriteAheadLog
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import PONG
 from garrison.wire.keepalive import Keepalive
-
-
-class AgentEvent(Struct, frozen=True, gc=False):
-    """One event of an agent. `location` is unescaped, `received_at` seconds since 1970.
-
-    This is a msgspec Struct for speed: an instance is created for every event, and a dataclass constructor is slower.
-    """
-
-    agent: Agent
-    queue: str
-    location: bytes
-    text: bytes
-    received_at: float
-    id: bytes = b""
-    """The id of an event that the agent has numbered for receipts (`wire.receipts.compute_event_id`); empty for other
-    events.
-    """
-    age_s: float = 0.0
-    """The time from the agent's reading of a late event to its sending; 0 for other events."""
-
 
 AfterWritten = Callable[[Callable[[], None]], None]
 """A function that registers a callback, which runs once all events submitted so far are analyzed and written."""
@@ -166,7 +147,7 @@ class EventSink(Protocol):
     It accepts every batch, and signals backpressure so that the server stops reading.
     """
 
-    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
+    def submit_events(self, batch: Arrivals) -> bool:
         """Accept a batch of events.
 
         Return False if the sink is now full; the caller then stops reading until `wait_for_room` returns.
@@ -206,6 +187,9 @@ class AgentServerDependencies:
 
     node_budget: Budget = field(default_factory=Budget)
     """The node's event rate limit, `<limits><eps>`."""
+
+    max_threads: int = 0
+    """The threads that may open the messages of a large round."""
 
     answer_probe: Callable[[bytes], Awaitable[bytes]] = _respond_to_probe_with_pong
     """Builds this node's response to a probe that asks for the node's name (`wire.node_probe`)."""

@@ -1,7 +1,7 @@
 """Reads the sockets of connected agents together, so that a busy node does not wake up for each event.
 
 The sockets are in an epoll set of their own. The event loop watches that set while few agents send. Under load the
-intake mutes it, and reads all sockets once for each batch.
+intake mutes it, and starts each round by a timer. The core reads the ready sockets, and opens their events.
 
     event loop ──▶ gate (an epoll set with one member) ──▶ epoll set ──▶ sockets
 
@@ -14,87 +14,83 @@ from __future__ import annotations
 import asyncio
 import os
 import select
-from collections.abc import Callable
-from typing import Generic, Protocol, TypeVar
+from collections.abc import Callable, Iterable
+from typing import Generic, NamedTuple, TypeVar
+
+from garrison.analysis.native import Arrivals, Channel, Reader
 
 MAX_POLLED_SOCKETS = 512
-"""Sockets that one poll reads. The kernel puts them behind the other ready ones."""
+"""Sockets that one poll names. The kernel puts them behind the other ready ones."""
 
-MAX_POLLED_BYTES, MAX_READ_BYTES = 1 << 20, 256 << 10
-"""The data of one poll, which its sockets share equally, and the data of one socket."""
-
-MIN_READ_BYTES = 8 << 10
+MAX_READ_BYTES = 256 << 10
 
 IS_AVAILABLE = hasattr(select, "epoll")
 
-
-class Connection(Protocol):
-    """A connection whose socket the poller reads."""
-
-    def close(self) -> None:
-        """Close the connection, and remove its socket from the poller."""
-        ...
+C = TypeVar("C")
 
 
-C = TypeVar("C", bound=Connection)
+class Round(NamedTuple):
+    """The results of one round besides its events. The lists hold descriptors, which `find_connections` resolves."""
+
+    records: bytes
+    """The records for the write-ahead log."""
+    has_more: bool
+    """True if a limit may have left data unread."""
+    senders: list[int]
+    stopped: list[int]
+    """The senders that need their session, a receipt, or a charge to their budget."""
+    ended: list[int]
 
 
 class ReadPoller(Generic[C]):
-    """Passes the data of its sockets to `on_reads`. Then it closes the connections that have ended or failed."""
+    """Calls `on_ready` when a socket has data, unless it is muted."""
 
-    def __init__(self, on_reads: Callable[[list[tuple[C, bytes]]], None]) -> None:
-        self._on_reads = on_reads
+    def __init__(self, reader: Reader, on_ready: Callable[[], None]) -> None:
+        self._reader = reader
+        self._on_ready = on_ready
         self._epoll: select.epoll | None = None
         self._gate: select.epoll | None = None
         self._connections: dict[int, C] = {}
+        self._ready: list[tuple[int, int]] = []
+        """The sockets of the last poll that have not had their turn."""
         self.is_muted = False
 
-    def add(self, descriptor: int, connection: C) -> None:
+    def add(self, descriptor: int, channel: Channel, connection: C) -> None:
         """Read a non-blocking socket from now on. The event loop must not read it too."""
         if self._epoll is None:
             self._epoll, self._gate = select.epoll(), select.epoll()
             self._gate.register(self._epoll, 0 if self.is_muted else select.EPOLLIN)
-            asyncio.get_running_loop().add_reader(self._gate.fileno(), self.poll)
+            asyncio.get_running_loop().add_reader(self._gate.fileno(), self._on_ready)
         self._epoll.register(descriptor, select.EPOLLIN)
+        self._reader.add(descriptor, channel)
         self._connections[descriptor] = connection
 
     def remove(self, descriptor: int) -> None:
         """Stop reading a socket. Call this before the socket is closed."""
         if self._connections.pop(descriptor, None) is not None and self._epoll is not None:
+            self._reader.remove(descriptor)
             self._epoll.unregister(descriptor)
 
     def set_muted(self, is_muted: bool) -> None:
-        """Read only in calls of `poll` from now on, or again as soon as data arrives."""
+        """Stop the calls of `on_ready`, or resume them."""
         if self._epoll is not None and self._gate is not None and is_muted != self.is_muted:
             self._gate.modify(self._epoll, 0 if is_muted else select.EPOLLIN)
         self.is_muted = is_muted
 
-    def poll(self) -> bool:
-        """Read each socket that has data once. Return True if a limit may have left data unread."""
-        ready = self._epoll.poll(0, MAX_POLLED_SOCKETS) if self._epoll is not None else ()
+    def read(self, now: float, at: float, arrivals: Arrivals) -> Round | None:
+        """Read sockets that have data once, and add their events to `arrivals`. Return None if no socket has any."""
+        is_rest = bool(self._ready)
+        ready = self._ready or (self._epoll.poll(0, MAX_POLLED_SOCKETS) if self._epoll is not None else [])
         if not ready:
-            return False
-        size_bytes = min(MAX_READ_BYTES, max(MIN_READ_BYTES, MAX_POLLED_BYTES // len(ready)))
-        has_more, connections = len(ready) == MAX_POLLED_SOCKETS, self._connections
-        reads: list[tuple[C, bytes]] = []
-        ended: list[C] = []
-        for descriptor, _ in ready:
-            if data := read_socket(descriptor, size_bytes):
-                reads.append((connections[descriptor], data))
-                has_more = has_more or len(data) == size_bytes
-            elif data is not None:
-                ended.append(connections[descriptor])
-        if reads:
-            self._on_reads(reads)
-        for connection in ended:
-            connection.close()
-        return has_more
+            return None
+        records, turns, has_more, senders, stopped, ended = self._reader.read(ready, now, at, arrivals)
+        self._ready = ready[turns:]
+        has_more = has_more or is_rest or turns < len(ready) or turns == MAX_POLLED_SOCKETS
+        return Round(records, has_more, senders, stopped, ended)
 
-    def close_ended_connections(self) -> None:
-        """Notice now which connections have ended, even if the poller is muted."""
-        if self.is_muted:
-            self.poll()
-            self.poll()  # a socket shows its end only after its last data
+    def find_connections(self, descriptors: Iterable[int]) -> list[C]:
+        """Return the connections of those sockets that are still read."""
+        return [self._connections[one] for one in descriptors if one in self._connections]
 
     def close(self) -> None:
         """Release the epoll sets."""
@@ -102,13 +98,13 @@ class ReadPoller(Generic[C]):
             asyncio.get_running_loop().remove_reader(self._gate.fileno())
             self._gate.close()
             self._epoll.close()
-        self._epoll, self._gate, self._connections, self.is_muted = None, None, {}, False
+        self._epoll, self._gate, self._ready, self.is_muted = None, None, [], False
 
 
-def read_socket(descriptor: int, size_bytes: int = MAX_READ_BYTES) -> bytes | None:
+def read_socket(descriptor: int) -> bytes | None:
     """Return the waiting data of a non-blocking socket: None if it has none, and empty if the connection has ended."""
     try:
-        return os.read(descriptor, size_bytes)
+        return os.read(descriptor, MAX_READ_BYTES)
     except BlockingIOError:
         return None
     except OSError:  # a reset or a timeout ends the connection like an orderly close

@@ -8,7 +8,7 @@ from functools import partial
 from garrison.ingest.ports import AfterWritten
 from garrison.ingest.tcp_peer import Peer
 from garrison.ingest.wal import WriteAheadLog
-from garrison.wire.receipts import RECEIPT
+from garrison.wire.receipts import RECEIPT, encode_sequence_number
 
 MAX_CHECKPOINTS = 256
 """Maximum number of checkpoints that wait for their events to be written to the alert files."""
@@ -31,54 +31,43 @@ class EventReceipts:
         """
         self._held: dict[Peer, int] = {}
         """For each rate-limited peer, the position of its waiting messages in the separate journal of held data."""
-        self._checkpoints = 0
+        self._checkpoints = self._checked_position = 0
         self.confirmed = 0
         """The number of checkpoints whose events are written."""
         self._unsent: dict[Peer, bytes] = {}
 
-    def append_to_journal(
-        self,
-        reads: Iterable[tuple[Peer, list[bytes]]],
-        received_at: float,
-        buffered_peers: Container[Peer] = (),
-    ) -> None:
-        """Append the envelopes of socket reads to the event journal, in one write.
+    def append_to_journal(self, peer: Peer, envelopes: list[bytes], received_at: float) -> None:
+        """Append envelopes to the event journal, before their session gets them."""
+        assert peer.session.agent is not None
+        if envelopes:
+            if not peer.session.has_backlog:
+                self._unprocessed.pop(peer, None)  # else a peer that is never idle would stop all releases
+            self._unprocessed.setdefault(peer, self._journal.position)
+            self._journal.append([(peer.session.agent.id, envelopes)], received_at, is_sealed=True)
 
-        `buffered_peers` are those whose previous read has not reached their session yet.
-        """
-        unprocessed, position, records = self._unprocessed, self._journal.position, []
-        for peer, envelopes in reads:
-            if not envelopes:
-                continue
-            session = peer.session
-            assert session.agent is not None
-            records.append((session.agent.id, envelopes))
-            if peer not in unprocessed:
-                unprocessed[peer] = position
-            elif not (peer in buffered_peers or session.has_backlog):
-                del unprocessed[peer]  # else a peer that is never idle would stop all releases
-                unprocessed[peer] = position
+    def append_round(self, records: bytes, stopped: Iterable[Peer], received_at: float) -> None:
+        """Append the records of a round. Only the `stopped` peers may have messages left, or await a receipt."""
+        for peer in stopped:
+            self._unprocessed.pop(peer, None)
+            self._unprocessed[peer] = self._journal.position
         if records:
-            self._journal.append(records, received_at, is_sealed=True)
+            self._journal.append_records(records, received_at)
 
-    def checkpoint(
-        self, buffered_peers: Container[Peer], throttled_peers: Container[Peer], timestamp: float
-    ) -> None:
+    def checkpoint(self, throttled_peers: Container[Peer], timestamp: float) -> None:
         """Record how far the event journal has been processed.
 
         Once those events are written, the journal is released up to that position and the agents get their delivery
         receipts.
 
-        Call this after all decrypted events were flushed. `buffered_peers` are the peers whose received data has not
-        been passed to their sessions yet.
+        Call this after all decrypted events were flushed.
         """
-        if not (self._unprocessed or self._held) or self._checkpoints >= MAX_CHECKPOINTS:
+        has_news = self._unprocessed or self._held or self._journal.position > self._checked_position
+        if not has_news or self._checkpoints >= MAX_CHECKPOINTS:
             return
         receipts = []
         for peer in (*self._held, *self._unprocessed):
-            if number := peer.session.messages.last_number:
-                peer.session.messages.last_number = b""
-                receipts.append((peer, number))
+            if (number := peer.session.channel.take_last_number()) is not None:
+                receipts.append((peer, encode_sequence_number(number)))
         had_held = bool(self._held)
         self._held = {
             peer: position
@@ -88,19 +77,12 @@ class EventReceipts:
         self._unprocessed = {
             peer: position
             for peer, position in self._unprocessed.items()
-            if not peer.session.closed
-            and (
-                peer in buffered_peers
-                or (
-                    peer.session.has_backlog
-                    and not (
-                        peer in throttled_peers and self._move_backlog_to_throttled_journal(peer, timestamp)
-                    )
-                )
-            )
+            if peer.session.has_backlog
+            and not peer.session.closed
+            and not (peer in throttled_peers and self._move_backlog_to_throttled_journal(peer, timestamp))
         }
         self._checkpoints += 1
-        position = next(iter(self._unprocessed.values()), self._journal.position)
+        position = self._checked_position = next(iter(self._unprocessed.values()), self._journal.position)
         held_position = (
             next(iter(self._held.values()), self._journal.throttled_data_journal().position)
             if had_held

@@ -6,6 +6,7 @@ are slowed down. Senders over UDP cannot be, so their events are dropped and cou
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 
 from garrison.config.model import EpsLimit
@@ -35,6 +36,10 @@ def make_node_rate_limit(limit: EpsLimit) -> Budget:
     return Budget(limit.maximum, 0, limit.timeframe_s)
 
 
+def _find_share(per_s: int) -> int:
+    return max(1, int(per_s * MIN_WAIT_S)) if per_s else sys.maxsize
+
+
 class SenderBudgets:
     """Rate limits on events and bytes for each sender, plus the event limit of the whole node.
 
@@ -45,6 +50,10 @@ class SenderBudgets:
         self._kind = sender_type
         self._per_sender = Budget(events_per_s, kb_per_s << 10, BURST_S)
         self._node = node
+        self.max_unbilled = (
+            (1, 1) if node.is_limited else (_find_share(events_per_s), _find_share(kb_per_s << 10))
+        )
+        """The events and bytes of one sender that may go without a `charge`, because no wait could follow from them."""
         self._over: dict[str, tuple[str, float]] = {}
         """For each recently throttled sender: its display name and the time at which its last delay ends."""
         self._alerted_at: dict[str, float] = {}

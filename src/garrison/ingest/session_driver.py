@@ -16,10 +16,10 @@ from garrison.ingest.agent_requests import AgentRequests
 from garrison.ingest.connection_table import ConnectionTable
 from garrison.ingest.counter_store import AgentCounters, CounterStore, ReceivedCounterStore
 from garrison.ingest.handover import AgentHandover
-from garrison.ingest.intake import EventIntake
+from garrison.ingest.intake import EventIntake, make_agent_notice
 from garrison.ingest.listener import AgentPort
 from garrison.ingest.peer_log_limit import PeerLogLimit
-from garrison.ingest.ports import AgentEvent, AgentServerDependencies
+from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.protocol import effects as effects_of
 from garrison.ingest.protocol.effects import Effect
 from garrison.ingest.protocol.message_reader import Rules
@@ -223,6 +223,6 @@ class SessionDriver:
     def _report_agent_shutdown(self, peer: Peer, agent: Agent) -> None:
         self._deps.statuses.record_shutdown(agent.id, self.reports.session_name(peer))
         text = f"ossec: Agent stopped: '{agent.name}->{agent.ip}'.".encode()
-        self.intake.buffer_events(peer, (AgentEvent(agent, "1", b"wazuh-remoted", text, self.unix_time()),))
+        self.intake.buffer_events(peer, make_agent_notice(agent, text, self.unix_time()))
         if peer.is_udp:
             self.handover.remove_peer(peer)

@@ -13,8 +13,8 @@ import termios
 from collections import Counter
 from typing import Protocol, cast
 
+from garrison.analysis.native import Arrivals
 from garrison.core.errors import PeerError
-from garrison.ingest.ports import AgentEvent
 from garrison.ingest.protocol.effects import Effect
 from garrison.ingest.protocol.message_reader import Rules
 from garrison.ingest.protocol.session import ChannelSession
@@ -120,15 +120,15 @@ class PeerIntake(Protocol):
 
     poller: ReadPoller[TcpPeer]
 
-    def receive(self, reads: list[tuple[TcpPeer, bytes]]) -> None: ...
+    def receive(self, peer: TcpPeer, data: bytes) -> None: ...
 
-    def process_buffered_data(self) -> None: ...
+    def close_ended_connections(self) -> None: ...
 
     def journal_messages_read_before_bind(self, peer: Peer) -> None: ...
 
     def journal_datagram(self, peer: Peer, envelope: bytes, received_at: float) -> None: ...
 
-    def buffer_events(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None: ...
+    def buffer_events(self, peer: Peer, events: Arrivals) -> None: ...
 
 
 class PeerHost(Protocol):
@@ -264,7 +264,7 @@ class TcpPeer(asyncio.Protocol):
         if not peer:
             self.abort()  # reset before it was accepted, as by the health check of a balancer
             return
-        self._host.intake.poller.close_ended_connections()  # one of them may be this agent's former one
+        self._host.intake.close_ended_connections()  # one of them may be this agent's former one
         if self._host.admission.accept_connection(self) and self._host.trusts_proxy(self.source):
             self._header = HeaderReader()
 
@@ -289,7 +289,7 @@ class TcpPeer(asyncio.Protocol):
             self._is_admitted, self._early = True, b""
         if self.session.is_bound:
             self._start_polling()
-            host.intake.receive([(self, data)])
+            host.intake.receive(self, data)
         else:
             host.perform_effects(self, self.session.receive(data, host.now(), host.unix_time()))
 
@@ -299,7 +299,7 @@ class TcpPeer(asyncio.Protocol):
         if transport is None or self._is_paused or self._is_finishing or not IS_AVAILABLE:
             return
         if (sock := transport.get_extra_info("socket")) is not None:
-            self._host.intake.poller.add(sock.fileno(), self)
+            self._host.intake.poller.add(sock.fileno(), self.session.channel, self)
             self._descriptor = sock.fileno()
             transport.pause_reading()
 
@@ -345,8 +345,7 @@ class TcpPeer(asyncio.Protocol):
             return
         self._is_finishing = True
         if unread:
-            host.intake.receive([(self, unread)])
-        host.intake.process_buffered_data()
+            host.intake.receive(self, unread)
         while session.has_backlog and not (session.closed or session.is_waiting):
             host.perform_effects(self, session.process_backlog(host.now(), host.unix_time()))
 
@@ -455,6 +454,6 @@ class TcpPeer(asyncio.Protocol):
         if self._transport is not None and self._is_paused and not self._transport.is_closing():
             self._is_paused = False
             if self._descriptor >= 0:
-                self._host.intake.poller.add(self._descriptor, self)
+                self._host.intake.poller.add(self._descriptor, self.session.channel, self)
             else:
                 self._transport.resume_reading()

@@ -221,9 +221,9 @@ class UdpPeers:
             self.send(agent_message.PONG, route)
             return
         peer = self._find_or_create_peer(data, source, route)
-        now, at, counters_before = host.now(), host.unix_time(), peer.session.counters
+        now, at, opened_before = host.now(), host.unix_time(), peer.session.channel.opened_count
         effects = peer.session.receive_envelopes([data], now, at)
-        if peer.session.counters is not counters_before:  # decrypted, so forged datagrams divert no response
+        if peer.session.channel.opened_count > opened_before:  # forged datagrams must divert no response
             peer.set_reply_route(route)
         if effects and isinstance(effects[0], Deliver):
             host.intake.journal_datagram(peer, data, at)

@@ -6,8 +6,7 @@ It survives a killed process.
     record                     | length | CRC-32 | WalRecord in msgpack
 
 Numbers are u32, little-endian. Records before the offset `released` are fully processed. `replayed` and `replaying`
-count events after that offset, to track the progress of a replay. Agents' messages are stored as they came, encrypted,
-because they wait 25 ms for their decryption.
+count events after that offset, to track the progress of a replay. Agents' messages are stored as they came, encrypted.
 """
 
 from __future__ import annotations
@@ -20,13 +19,14 @@ import stat
 import struct
 import zlib
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
 
+from garrison.analysis.native import encode_wal_records
 from garrison.config.home import Home
 from garrison.config.memory_names_store import SHARED_MEMORY, derive_shared_memory_paths
 from garrison.config.model import WalMode
@@ -80,7 +80,6 @@ class WalRecord(NamedTuple):
     messages: list[bytes]
 
 
-_encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(WalRecord).decode
 
 
@@ -149,16 +148,18 @@ class WriteAheadLog:
         return self._held
 
     def append(
-        self, reads: Iterable[tuple[str, Sequence[bytes]]], received_at: float, *, is_sealed: bool
+        self, reads: Sequence[tuple[str, Sequence[bytes]]], received_at: float, *, is_sealed: bool
     ) -> bool:
         """Append a `WalRecord` for each source and its messages, even if the journal is over its size limit.
 
         Return True on success. `received_at` is in Unix seconds. `is_sealed` means that the messages are encrypted.
         """
+        return self.append_records(encode_wal_records(reads, received_at, is_sealed), received_at)
+
+    def append_records(self, records: bytes, received_at: float) -> bool:
+        """Append records that the core has encoded, like `append`."""
         if self._is_off:
             return False
-        bodies = [_encode((is_sealed, source, received_at, messages)) for source, messages in reads]
-        records = b"".join([_RECORD.pack(len(body), zlib.crc32(body)) + body for body in bodies])
         while True:
             try:
                 if abs(received_at - self._checked_at) >= FILE_CHECK_INTERVAL_S:

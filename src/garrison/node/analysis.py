@@ -18,6 +18,7 @@ from garrison.core.errors import RuleError
 from garrison.node.context import NodeContext
 from garrison.pipeline.alert_context import build_alert_context
 from garrison.pipeline.alert_tap import AlertTap
+from garrison.pipeline.batch_queue import ThreadLimit
 from garrison.pipeline.event_counts_store import AGENTLESS, WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.listeners import AnalysisListeners
@@ -68,6 +69,7 @@ class Analysis:
         status_table: AgentStatusTable,
         counts: EventCounts,
         listeners: AnalysisListeners,
+        max_threads: int,
     ) -> None:
         config, home, host_name, clock = context.config, context.home, context.host_name, context.clock
         self._home = home
@@ -87,6 +89,7 @@ class Analysis:
             on_written=partial(counts.set_count, WRITTEN),
             on_agentless=partial(counts.set_count, AGENTLESS),
             session=self.ruleset_reloader.make_session(clock, context.entropy, listeners.on_session_wake),
+            threads=ThreadLimit(max_threads, is_fixed=config.internal.garrison_analyzers is not None),
         )
         self.pipeline.recent.load(home.recent_event_ids)
         self.ruleset_reloader.swap = self.pipeline.replace_analyzer
@@ -104,7 +107,7 @@ class Analysis:
 
     def skip_fatal_event(self, event_id: bytes) -> None:
         """Mark an event that crashed this process, so that the analysis skips it."""
-        self.pipeline.recent.fatal.add(event_id)
+        self.pipeline.recent.add_fatal(event_id)
 
     def save_recent_event_ids(self) -> None:
         """Save the ids of recently processed events to disk. Call this after the alert outputs have stopped."""

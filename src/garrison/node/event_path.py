@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 
+from garrison.analysis.native import Arrivals
 from garrison.cluster.audit.recorder import AuditRecorder
 from garrison.cluster.control.delivery_client import AgentMessageSender
 from garrison.core.limits.budget import Budget
@@ -38,7 +38,6 @@ from garrison.node.context import NodeContext
 from garrison.node.limits import plan_node
 from garrison.node.limits_reader import read_machine_limits
 from garrison.node.stop_losses import StopLosses
-from garrison.pipeline.event_batch import Event
 from garrison.pipeline.event_counts_store import SERVER, CrashLossReport, EventCounts
 from garrison.pipeline.listeners import AnalysisListeners
 from garrison.pipeline.response_sender import ResponseSender, encode_ar_conf
@@ -49,6 +48,8 @@ from garrison.wire import node_probe
 from garrison.wire.event_line import extract_agent_id
 from garrison.wire.response_order import REFUSAL_LOCATION
 from garrison.wire.upgrade import RESULT_QUEUE
+
+_REPORT_QUEUES = "".join([*QUEUES, RESULT_QUEUE])
 
 
 class EventPath:
@@ -71,7 +72,7 @@ class EventPath:
             on_alerts=lambda batch: self.alert_stream.publish(batch),
             on_session_wake=lambda: self.correlation.wake() if self.correlation else None,
         )
-        self.analysis = Analysis(context, data.status_table, self.counts, listeners)
+        self.analysis = Analysis(context, data.status_table, self.counts, listeners, self.plan.max_threads)
         self.correlation: CorrelationService | None = self._make_correlation()
         self.alert_stream: AlertStream = AlertStream(data.link, clock, self.analysis.watch_alerts)
         self.wals = EventJournals(
@@ -222,6 +223,7 @@ class EventPath:
             journal=self.wals.agents,
             after_written=pipeline.call_when_written,
             node_budget=budget,
+            max_threads=self.plan.max_threads,
             answer_probe=self._respond_to_probe,
         )
         options = replace(context.config.internal, garrison_max_agents=self.plan.max_agents)
@@ -314,12 +316,12 @@ class EventPath:
         )
         return HostStates(context.home.root, context.config.history.hosts_max_age_s, deps)
 
-    def _pass_to_host_states(self, events: Iterable[Event]) -> None:
+    def _pass_to_host_states(self, batch: Arrivals) -> None:
         """Queue the events that carry host state (inventory, FIM, SCA) for replication.
 
         Also record the events in which an agent refuses an active response, or reports the result of an upgrade.
         """
-        for event in events:
+        for event in batch.select(_REPORT_QUEUES, REFUSAL_LOCATION):
             if event[0] in QUEUES:
                 agent = extract_agent_id(event[1]) or self._own_host_id
                 self.hosts.enqueue_message(agent, event[0], event[2], event[3])

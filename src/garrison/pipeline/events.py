@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Sequence
-from functools import partial
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar, cast
 
@@ -17,14 +16,14 @@ from garrison.alerts.rotation import ALERTS_JSON
 from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
-from garrison.analysis.native import Verdicts
+from garrison.analysis.native import Arrivals, Verdicts
 from garrison.analysis.run import Analyzer
 from garrison.core.errors import Refused
 from garrison.core.tasks import start_task
 from garrison.correlation.messages import Checkpoint, Command, Receive, Save, Saved
 from garrison.correlation.session import NOT_COUNTING, DetectionSession
-from garrison.ingest.ports import AgentEvent
-from garrison.pipeline.event_batch import Event, to_event_tuple
+from garrison.pipeline.batch_queue import BatchQueue, ThreadLimit
+from garrison.pipeline.event_batch import Event
 from garrison.pipeline.progress import WrittenEvents
 from garrison.pipeline.recent_store import RecentEventIds
 from garrison.pipeline.response_orders import ActiveResponseTrigger
@@ -41,8 +40,7 @@ FLUSH_TIMEOUT_S = 1.0
 
 _Out = TypeVar("_Out")
 
-_arrival_of: Callable[[Event], Arrival] = partial(tuple.__new__, Arrival)
-"""Converts an `Event` tuple to an `Arrival`, like `Arrival._make` but without running Python code."""
+NO_THREADS = ThreadLimit()
 
 
 def _noop_callback(value: object) -> None:
@@ -88,11 +86,12 @@ class EventPipeline:
         now: Callable[[], float],
         active_responses: ActiveResponseTrigger | None = None,
         *,
-        on_events: Callable[[Sequence[Event]], None] = _noop_callback,
+        on_events: Callable[[Arrivals], None] = _noop_callback,
         on_dump_request: Callable[[DumpRequest], None] = _noop_callback,
         on_written: Callable[[int], None] = _noop_callback,
         on_agentless: Callable[[int], None] = _noop_callback,
         session: DetectionSession | None = None,
+        threads: ThreadLimit = NO_THREADS,
     ) -> None:
         self._session = session
         self._withheld: list[Checkpoint] = []
@@ -111,6 +110,7 @@ class EventPipeline:
         self.alerts = 0
         self.failed = 0
         self._agentless = self._finished = 0
+        self._queue = BatchQueue(self._evaluate, threads)
         self.recent = RecentEventIds()
         self._written = WrittenEvents()
         outputs.written = self._report_written_event_count
@@ -122,6 +122,7 @@ class EventPipeline:
 
     def replace_analyzer(self, analyzer: Analyzer) -> None:
         """Replaces the analyzer from the next event on."""
+        self._queue.drain()
         self._analyzer = analyzer
         if self._session is not None:
             self._session.replace_analyzer(analyzer)
@@ -166,7 +167,8 @@ class EventPipeline:
             return False
 
     def finish_waiting_events(self) -> None:
-        """Analyze the events that still wait for other nodes. Call this before the outputs end."""
+        """Analyze the events that still wait for a thread or for other nodes. Call this before the outputs end."""
+        self._queue.drain()
         if self._session is not None:
             self._session.finish()
             self._write_session_verdicts(self._session)
@@ -179,20 +181,20 @@ class EventPipeline:
             added, session.added = session.added, []
             self._write_verdicts(Verdicts([(None, verdict) for verdict in added]))
         self._count_failed_events()
-        count = session.count_finished(self.received)
+        count = session.count_finished(self._queue.get_oldest_position(self.received))
         if count > self._finished:
             self._finished = count
             self._outputs.set_analyzed_event_count(count)
 
     # -- events
 
-    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
+    def submit_events(self, batch: Arrivals) -> bool:
         """Analyze a batch of agent events.
 
         Return False if the outputs are full; the caller then stops reading until `wait_for_room` returns.
         """
-        self._analyze_events(map(to_event_tuple, batch))
-        return self._finish_batch_and_check_room()
+        self._analyze_events(batch)
+        return self.has_room()
 
     def has_room(self) -> bool:
         """Return True if the alert outputs can accept more events."""
@@ -207,8 +209,8 @@ class EventPipeline:
     def submit_agentless_events(self, events: Sequence[Event]) -> bool:
         """Analyze events from syslog, the API or a replayed event journal. Return False if the outputs are full."""
         self._record_agentless_events(len(events))
-        self._analyze_events(events)
-        return self._finish_batch_and_check_room()
+        self._analyze_events(Arrivals(events))
+        return self.has_room()
 
     def call_when_written(self, callback: Callable[[], None]) -> None:
         """Call `callback` once all events submitted so far are analyzed and their alerts and archives are written to
@@ -229,17 +231,14 @@ class EventPipeline:
 
     @property
     def backlog(self) -> int:
-        """The number of submitted events that the analysis has not taken yet. It takes each batch at once."""
-        return 0
+        """The number of submitted events that the analysis has not taken yet, because threads work on them."""
+        return self._queue.size
 
     async def wait_for_backlog(self) -> None:
         """Return when the analysis has taken all events that were submitted so far."""
+        self._queue.drain()
 
-    def _finish_batch_and_check_room(self) -> bool:
-        """Finish a batch of events, and return True if the outputs can accept more.
-
-        This logs slow and undecodable events, and passes on the analyzer's requests for SCA results.
-        """
+    def _log_unjudged_events(self) -> None:
         state = self._analyzer.state
         if count := self._slow.pop_increase(state.memory.unfinished, self._now):
             log.warning(
@@ -253,9 +252,6 @@ class EventPipeline:
                 count,
                 state.describe_last_refusal(),
             )
-        for request in state.modules.results.take_dump_requests():
-            self._on_dump_request(request)
-        return self.has_room()
 
     async def wait_for_room(self) -> None:
         """Wait until the alert outputs can accept more events."""
@@ -266,32 +262,30 @@ class EventPipeline:
         """Analyze an event that this node itself generates about an agent, such as the agent's disconnection."""
         location = format_agent_location(agent.id, agent.name, agent.ip, source)
         self._record_agentless_events(1)
-        self._analyze_events([Arrival("1", location, text, timestamp)])
+        self._analyze_events(Arrivals([Arrival("1", location, text, timestamp)]))
 
-    def _analyze_events(self, submitted: Iterable[Event]) -> None:
+    def _analyze_events(self, batch: Arrivals) -> None:
         """Drop the repeats in a batch of events, and analyze the other events."""
-        arrivals = list(map(_arrival_of, submitted))
-        position = self.received
-        self.received += len(arrivals)
-        arrivals = [arrival for arrival in arrivals if not arrival.id or self.recent.add_if_new(arrival.id)]
-        self._on_events(arrivals)
-        self._evaluate(position, arrivals)
+        analyzer, position = self._analyzer, self.received
+        self.received += len(batch)
+        self.recent.drop_repeats(batch)
+        self._on_events(batch)
+        analyzer.prepare_batch(batch)
+        self._queue.submit(position, batch, analyzer.core.work_ahead)
+        for request in analyzer.state.modules.results.take_dump_requests():
+            self._on_dump_request(request)
 
-    def _evaluate(self, position: int, arrivals: list[Arrival]) -> None:
+    def _evaluate(self, position: int, batch: Arrivals) -> None:
         """Decode events, apply the rules, and write the resulting alerts and archives."""
-        session = self._session
-        verdicts = (
-            self._analyzer.analyze_batch(arrivals)
-            if session is None
-            else session.evaluate(position, arrivals)
-        )
-        self._count_failed_events()
-        self._write_verdicts(verdicts)
-        if session is None:
-            self._outputs.set_analyzed_event_count(self.received)
+        if (session := self._session) is None:
+            self._write_verdicts(self._analyzer.analyze_prepared(batch))
+            self._count_failed_events()
+            self._outputs.set_analyzed_event_count(self._queue.get_oldest_position(self.received))
         else:
+            self._write_verdicts(session.evaluate(position, batch))
             session.end_batch()
             self._write_session_verdicts(session)
+        self._log_unjudged_events()
 
     def _record_agentless_events(self, event_count: int) -> None:
         self._agentless += event_count

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from garrison.alerts.response import ResponseOrder
 from garrison.analysis.modules.assessment_results import DumpRequest
+from garrison.analysis.native import Arrivals
 from garrison.history.search.live import AlertBatch
-from garrison.pipeline.event_batch import Event
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnalysisListeners:
     """The callbacks through which the analysis notifies the node."""
 
-    on_events: Callable[[Sequence[Event]], None]
+    on_events: Callable[[Arrivals], None]
     """Called with each batch of events before the batch is analyzed."""
     on_dump_request: Callable[[DumpRequest], None]
     """Called to ask an agent for all results of its configuration assessment (SCA)."""

@@ -18,14 +18,14 @@ from pathlib import Path
 from typing import Protocol
 
 from garrison.alerts.json_text import encode_json
+from garrison.analysis.native import Arrivals, Channel
 from garrison.config.home import Home
 from garrison.config.model import WalMode
 from garrison.core.clock import Clock
-from garrison.core.errors import PeerError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, wait_for_first
 from garrison.ingest.protocol.agent_key import AgentKey
-from garrison.ingest.protocol.message_reader import parse_agent_batch, parse_agent_event
+from garrison.ingest.protocol.message_reader import bind_channel
 from garrison.ingest.wal import (
     LeftoverSegment,
     WalRecord,
@@ -33,11 +33,10 @@ from garrison.ingest.wal import (
     journal_folder,
     require_folder_owned_by_current_user,
 )
-from garrison.pipeline.event_batch import Event, to_event_tuple
+from garrison.pipeline.event_batch import Event
 from garrison.registry.model import Agent
 from garrison.wire import agent_message
 from garrison.wire.event_line import decode_event, encode_internal_event
-from garrison.wire.receipts import BATCH, decode_batch, split_sequence_number
 
 SUSPECT_PARTS = 32
 """Number of smaller batches into which a replay splits the events that were being analyzed during a crash.
@@ -265,28 +264,22 @@ class EventJournals:
                 (queue, record.source.encode(), line, record.at, b"", 0.0) for line in record.messages
             )
             return
-        agent, unreadable = self._find_agent(record.source), 0
+        agent, unreadable, events = self._find_agent(record.source), 0, Arrivals()
+        channel = Channel()
+        channel.agree(has_receipts=True, has_batches=True)
+        if agent is not None:
+            bind_channel(channel, agent)
         for message, sealed_bytes in _decrypt_envelopes(agent, record.messages):
-            if agent is None or message is None:
+            if message is None:
                 unreadable += 1
-            elif message.startswith(BATCH):
-                yield from self._decode_batch(agent, message, sealed_bytes, record.at)
-            elif event := parse_agent_event(agent, *split_sequence_number(message), record.at):
-                yield to_event_tuple(event)
+            else:  # its session has reported an invalid message
+                channel.read_message(message, sealed_bytes, record.at, events)
+        self._message_count += channel.step[0]  # the further events of batches
+        yield from events.to_list()
         if unreadable:
             self.skipped += unreadable
             text = "%d messages in the event journal are skipped, because no key of agent '%s' opens them."
             log.warning(text, unreadable, printable(record.source))
-
-    def _decode_batch(
-        self, agent: Agent, message: bytes, sealed_bytes: int, received_at: float
-    ) -> list[Event]:
-        try:
-            batch = decode_batch(message, sealed_bytes)
-        except PeerError:
-            return []  # its session drops it too
-        self._message_count += len(batch.events) - 1
-        return [to_event_tuple(event) for event in parse_agent_batch(agent, batch, received_at) if event]
 
     def _quarantine_fatal_event(self, event: Event) -> None:
         queue, location, message, at, event_id, _ = event

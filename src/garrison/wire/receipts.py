@@ -19,6 +19,7 @@ Over TCP, `"batches":1` gets the further word `batches`. One message may then ho
 
     | #* | first number: 16 hex | age: 8 hex | count | length of each event | events ...       u32, little-endian
 
+A node reads these forms in `native/src/intake/messages.rs`.
 Source: docs/protocol/agent-channel.md 5.6; docs/decisions/037-at-least-once.md, 045-failover-of-agents.md,
 054-late-events.md, 056-the-agent-works-in-batches.md.
 """
@@ -27,7 +28,6 @@ from __future__ import annotations
 
 import re
 import struct
-import zlib
 from collections.abc import Sequence
 from enum import Enum
 from itertools import accumulate, pairwise
@@ -97,9 +97,7 @@ MIN_SEALED_EVENT_BYTES = 16
 A node bounds its reads and its journal in bytes, and this limit makes them bounds on events too.
 """
 
-_BATCH_HEADER = re.compile(rb"#\*([0-9a-f]{16})([0-9a-f]{8})")
 _HEADER = re.compile(rb"#\+([0-9a-f]{16})")
-_AGE = re.compile(rb"#@([0-9a-f]{8})")
 
 
 def encode_sequence_number(number: int) -> bytes:
@@ -123,12 +121,6 @@ def encode_age(age_s: float) -> bytes:
 
 def _to_milliseconds(age_s: float) -> int:
     return 0 if age_s < MIN_AGE_S else int(min(age_s, MAX_AGE_S) * 1000)
-
-
-def split_age(message: bytes) -> tuple[float, bytes]:
-    """Split a message into its age in seconds and its event. Without a valid age, return 0 and the whole message."""
-    match = _AGE.match(message)
-    return (int(match[1], 16) / 1000, message[AGE_BYTES:]) if match else (0.0, message)
 
 
 class Batch(NamedTuple):
@@ -161,27 +153,3 @@ def encode_batch(batch: Batch) -> bytes:
     return (
         BATCH + b"%016x%08x" % (batch.first_number, _to_milliseconds(batch.age_s)) + pack_events(batch.events)
     )
-
-
-def decode_batch(message: bytes, sealed_bytes: int) -> Batch:
-    """Return the batch in a message whose envelope had `sealed_bytes`. Raises `PeerError` for an invalid one."""
-    header = _BATCH_HEADER.match(message)
-    if header is None:
-        raise PeerError("its header is wrong")
-    first_number, events = int(header[1], 16), unpack_events(message[header.end() :])
-    if first_number + len(events) > 1 << 64:
-        raise PeerError("its numbers are too high")
-    if sum(map(len, events)) > MAX_BATCH_BYTES:
-        raise PeerError("it is too large")
-    if len(events) * MIN_SEALED_EVENT_BYTES > sealed_bytes:
-        raise PeerError("it has too many events for its envelope")
-    return Batch(first_number, int(header[2], 16) / 1000, events)
-
-
-def compute_event_id(agent_id: str, number: bytes, event: bytes) -> bytes:
-    """Return the id that every node computes for this numbered event, such as `001-00c0ffee0000002a9f31c0aa`.
-
-    The id ends with the event's checksum, because an agent on a virtual machine reuses sequence numbers after a
-    snapshot is restored.
-    """
-    return b"%b-%b%08x" % (agent_id.encode(), number, zlib.crc32(event))

@@ -116,7 +116,9 @@ def test_rate_limit_delays_new_agents_but_not_already_connected_agents(tmp_path:
                 each.send(control.encode_startup("v4.14.7"), b"1:a:its first line")
             await until(lambda: node.server.admission_queue_length() == 29)
             here.send(b"1:a:from one who is here")
-            await until(lambda: [event.text for event in node.events if event.agent is WEB])
+            await until(
+                lambda: [event.message for event in node.events if event.location.startswith(b"[001]")]
+            )
             for second in range(1, 3):
                 await node.clock.advance(1.0)
                 await until(

@@ -11,6 +11,7 @@ from garrison.core.limits.scheduler import MAX_EVENTS, FairScheduler
 from garrison.ingest.protocol.session import MAX_STEP_MESSAGES
 from garrison.registry.model import Agent
 from garrison.wire import control
+from garrison.wire.event_line import extract_agent_id
 from tests.ingest.lab import Node, running, scene
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
@@ -89,7 +90,11 @@ def test_event_flood_from_many_agents_does_not_starve_other_tasks(tmp_path: Path
                 maximum, before = max(maximum, len(node.events) - before), len(node.events)
             assert maximum <= MAX_EVENTS + MAX_STEP_MESSAGES
             for agent in AGENTS:
-                lines = [int(event.text) for event in node.events if event.agent.id == agent.id]
+                lines = [
+                    int(event.message)
+                    for event in node.events
+                    if extract_agent_id(event.location) == agent.id
+                ]
                 assert lines == list(range(EACH))
 
     scene(play())

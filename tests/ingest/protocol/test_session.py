@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from garrison.analysis.native import MAX_STEP_BYTES, MAX_STEP_MESSAGES
 from garrison.ingest.connection_table import ConnectionTable
 from garrison.ingest.protocol.effects import (
     AdmitAgent,
@@ -30,7 +31,7 @@ from garrison.ingest.protocol.effects import (
     SendMessage,
 )
 from garrison.ingest.protocol.message_reader import Rules
-from garrison.ingest.protocol.session import MAX_STEP_BYTES, MAX_STEP_MESSAGES, ChannelSession
+from garrison.ingest.protocol.session import ChannelSession
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, control
 from garrison.wire.agent_frame import encode_frame
@@ -86,11 +87,14 @@ def test_the_first_frame_after_a_startup_is_the_ack_and_events_keep_their_order(
     assert session.on_bind_result(True, 0, 5) == [AdmitAgent(WEB, "v4.14.7")]
     ack, first, alive, second = session.on_admit_result(True, 0, 5)
     assert ack == SendMessage(control.ACK)
-    assert isinstance(first, Deliver) and [event.text for event in first.events] == [b"one", b"two"]
+    assert isinstance(first, Deliver) and [event.message for event in first.events.to_list()] == [
+        b"one",
+        b"two",
+    ]
     assert isinstance(alive, KeepaliveReceived) and alive.keepalive.merged_sum == "x"
     assert isinstance(second, Deliver)
-    assert [(event.location, event.text, event.received_at) for event in second.events] == [
-        (b"b:c", b"three", 5)
+    assert [(event.location, event.message, event.at) for event in second.events.to_list()] == [
+        (b"[001] (web01) any->b:c", b"three", 5)
     ]
 
 
@@ -323,7 +327,12 @@ def test_large_socket_read_is_processed_in_bounded_batches_and_in_order() -> Non
     seen: list[bytes] = []
     steps = 1
     while True:
-        seen += [event.text for effect in effects if isinstance(effect, Deliver) for event in effect.events]
+        seen += [
+            event.message
+            for effect in effects
+            if isinstance(effect, Deliver)
+            for event in effect.events.to_list()
+        ]
         if effects[-1] != MoreWaiting():
             break
         assert session.has_backlog
@@ -336,7 +345,7 @@ def test_closed_session_reports_zero_processed_messages_and_bytes_on_later_calls
     session.receive(wire(b"1:a:line"), 0, 0)
     session.receive(b"\xff" * 4, 0, 0)
     assert session.closed and session.process_backlog(0, 0) == []
-    assert (session.step_messages, session.step_bytes) == (0, 0)
+    assert session.channel.step == (0, 0)
 
 
 def test_highly_compressed_messages_are_limited_per_batch_by_decompressed_size() -> None:
@@ -344,7 +353,7 @@ def test_highly_compressed_messages_are_limited_per_batch_by_decompressed_size()
     big = b"1:a:" + b"x" * 65_000
     effects = session.receive(b"".join(wire(big) for _ in range(20)), 0, 0)
     assert isinstance(effects[0], Deliver) and effects[-1] == MoreWaiting()
-    assert sum(len(event.text) for event in effects[0].events) <= MAX_STEP_BYTES + 65_408
+    assert sum(len(event.message) for event in effects[0].events.to_list()) <= MAX_STEP_BYTES + 65_408
     nothing = b"".join(wire(b"1:" + b"x" * 65_000) for _ in range(20))
     session, wire = live()
     assert session.receive(nothing, 0, 0)[-1] == MoreWaiting(), "other messages cost as much as events"
@@ -360,7 +369,7 @@ def test_message_padding_counts_toward_the_byte_limit_of_a_processing_batch() ->
     )
     assert session.receive(frame * 6, 0, 0)[-1] == MoreWaiting()
     session.process_backlog(0, 0)
-    assert (session.step_messages, session.step_bytes) == (1, 64_005)
+    assert session.channel.step == (1, 64_005)
 
 
 def test_frames_before_an_invalid_header_are_still_processed() -> None:

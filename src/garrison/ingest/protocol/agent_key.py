@@ -20,17 +20,17 @@ _WRONG_KEY = 1404
 class AgentKey(ChannelKey):
     """The cipher keys of one agent."""
 
-    __slots__ = ("_opener",)
+    __slots__ = ("opener",)
 
     def __init__(self, entry: KeyEntry) -> None:
         key = derive_channel_key(entry)
         super().__init__(aes=key.aes, blowfish=key.blowfish)
-        self._opener = Opener(key.aes, key.blowfish)
+        self.opener = Opener(key.aes, key.blowfish)
 
     def decrypt_envelope(self, envelope: bytes) -> OpenedMessage:
         """Return the message in an envelope whose `!id!` prefix is already removed. Raises `OpenFailure`."""
         try:
-            message, is_aes, counters, random = self._opener.open(envelope)
+            message, is_aes, counters, random = self.opener.open(envelope)
         except ValueError as error:
             number, reason = error.args
             raise OpenFailure(number, reason, wrong_key=number == _WRONG_KEY) from None

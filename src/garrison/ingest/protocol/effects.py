@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from garrison.ingest.ports import AgentEvent
+from garrison.analysis.native import Arrivals
 from garrison.registry.model import Agent
 from garrison.wire.keepalive import Keepalive
 
@@ -129,14 +129,11 @@ class Answered:
     body: bytes
 
 
-@dataclass(slots=True, init=False)
+@dataclass(frozen=True, slots=True)
 class Deliver:
     """Pass these events to the event sink, in their order of arrival."""
 
-    events: tuple[AgentEvent, ...]
-
-    def __init__(self, events: tuple[AgentEvent, ...]) -> None:
-        self.events = events
+    events: Arrivals
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Turns the decrypted messages of one agent into effects. Pure.
 
-Events are collected until `drain_events`, so that one read of the connection gives one `Deliver`.
+The core reads the events. They are collected until `drain_events`, so that one step gives one `Deliver`.
 Source: docs/protocol/agent-channel.md 4.1, 4.2, 5.3.
 """
 
@@ -9,9 +9,9 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass
 
-from garrison.core.errors import PeerError
+from garrison.analysis.native import Arrivals, Channel
 from garrison.core.log import printable
-from garrison.ingest.ports import AgentEvent, AgentTraffic
+from garrison.ingest.ports import AgentTraffic
 from garrison.ingest.protocol.effects import (
     AdmitAgent,
     AgentEnded,
@@ -25,9 +25,9 @@ from garrison.ingest.protocol.effects import (
     SendMessage,
 )
 from garrison.registry.model import Agent
-from garrison.wire import control, receipts
+from garrison.wire import control
 from garrison.wire.enroll_line import HIGHER_VERSION
-from garrison.wire.event_line import decode_event
+from garrison.wire.event_line import format_agent_location
 from garrison.wire.keepalive import Keepalive
 from garrison.wire.names import compare_versions
 from garrison.wire.receipts import Agreement
@@ -52,66 +52,21 @@ class Rules:
     offers_receipts: bool = False
 
 
-def parse_agent_event(
-    agent: Agent, sequence_number: bytes, message: bytes, received_at: float, age_s: float = 0.0
-) -> AgentEvent | None:
-    """Parse a decrypted message into an `AgentEvent`, or return None if it is not an event.
-
-    `sequence_number` is the event's number for delivery receipts, already removed from `message`. It is empty if the
-    event has no number. The event's age is no part of its id, because it grows with each repeat.
-    """
-    if message.startswith(receipts.AGED):
-        age_s, message = receipts.split_age(message)
-    try:
-        queue, location, text = decode_event(message)
-    except PeerError:
-        return None
-    if location.startswith(b"keepalive"):
-        return None
-    return AgentEvent(
-        agent,
-        queue,
-        location,
-        text,
-        received_at,
-        sequence_number and receipts.compute_event_id(agent.id, sequence_number, message),
-        age_s,
-    )
-
-
-def parse_agent_batch(agent: Agent, batch: receipts.Batch, received_at: float) -> list[AgentEvent | None]:
-    """Parse each event of a batch. It gets the id and the age that it would have in a message of its own."""
-    return [
-        parse_agent_event(
-            agent,
-            receipts.encode_sequence_number(batch.first_number + index),
-            message,
-            received_at,
-            batch.age_s,
-        )
-        for index, message in enumerate(batch.events)
-    ]
+def bind_channel(channel: Channel, agent: Agent) -> None:
+    """Make the events of a channel those of `agent`."""
+    channel.bind(agent.id, format_agent_location(agent.id, agent.name, agent.ip, b""))
 
 
 def _describe_invalid_event(agent: Agent, text: str) -> Effect:
     return InvalidEvent(logging.WARNING, f"Invalid event from agent '{agent.name}' ({agent.id}): {text}")
 
 
-def _is_event(message: bytes) -> bool:
-    try:
-        decode_event(receipts.split_age(message)[1])
-    except PeerError:
-        return False
-    return True
-
-
 class MessageReader:
     """Parses the decrypted messages of one agent session into effects, and counts the messages by type."""
 
     __slots__ = (
+        "_channel",
         "_early_keepalive",
-        "_event_count",
-        "_events",
         "_has_ages",
         "_has_batches",
         "_keepalive",
@@ -123,17 +78,18 @@ class MessageReader:
         "_since",
         "_startup_count",
         "bundle_part",
-        "further_events",
+        "events",
         "has_heartbeats",
         "has_receipts",
-        "last_number",
     )
 
-    def __init__(self, rules: Rules) -> None:
+    def __init__(self, rules: Rules, channel: Channel) -> None:
+        self._channel = channel
         self._rules = rules
-        self._since = self._event_count = self._keepalive_count = 0
+        self._since = self._keepalive_count = 0
         self._request_count = self._shutdown_count = self._startup_count = 0
-        self._events: list[AgentEvent] = []
+        self.events = Arrivals()
+        """The events since the last call of `drain_events`."""
         self._keepalive: Keepalive | None = None
         self._keepalive_hash = 0
         self._early_keepalive: Keepalive | None = None
@@ -144,16 +100,6 @@ class MessageReader:
         `BundleTransfers` clears it.
         """
         self.has_receipts = self.has_heartbeats = self._has_ages = self._has_batches = False
-        self.further_events = 0
-        """The number of events in batches, valid or not, without the first of each.
-
-        `ChannelSession` counts them as messages, and resets this attribute.
-        """
-        self.last_number = b""
-        """The sequence number of the agent's last numbered event, which the next delivery receipt confirms.
-
-        `EventReceipts` resets this attribute.
-        """
 
     def read(
         self, agent: Agent, message: bytes, received_at: float, *, is_greeted: bool, sealed_bytes: int = 0
@@ -165,48 +111,22 @@ class MessageReader:
         if control.is_control_message(message):
             self._since = self._since or int(received_at)
             return self.drain_events() + self._process_control_message(agent, message, is_greeted=is_greeted)
-        number = b""
-        if self.has_receipts:
-            if self._has_batches and message.startswith(receipts.BATCH):
-                return self._read_batch(agent, message, received_at, sealed_bytes)
-            number, message = receipts.split_sequence_number(message)
-            self.last_number = number or self.last_number
-        if event := parse_agent_event(agent, number, message, received_at):
-            self._events.append(event)
-        elif not _is_event(message):
-            return [_describe_invalid_event(agent, printable(message, 60))]
-        return []
-
-    def _read_batch(
-        self, agent: Agent, message: bytes, received_at: float, sealed_bytes: int
-    ) -> list[Effect]:
-        """Buffer the valid events of a batch, and report the first invalid one."""
-        try:
-            batch = receipts.decode_batch(message, sealed_bytes)
-        except PeerError as error:
-            return [_describe_invalid_event(agent, f"a batch is dropped, because {error.reason}")]
-        self.further_events += len(batch.events) - 1
-        self.last_number = receipts.encode_sequence_number(batch.first_number + len(batch.events) - 1)
-        effects: list[Effect] = []
-        for index, event in enumerate(parse_agent_batch(agent, batch, received_at)):
-            if event is not None:
-                self._events.append(event)
-            elif not effects and not _is_event(batch.events[index]):
-                effects.append(_describe_invalid_event(agent, printable(batch.events[index], 60)))
-        return effects
+        no_event, batch_fault = self._channel.read_message(message, sealed_bytes, received_at, self.events)
+        if batch_fault is not None:
+            return [_describe_invalid_event(agent, f"a batch is dropped, because {batch_fault}")]
+        return [] if no_event is None else [_describe_invalid_event(agent, printable(no_event, 60))]
 
     def drain_events(self) -> list[Effect]:
         """Remove the buffered events and return them as one `Deliver` effect; return an empty list if there are none."""
-        if not self._events:
+        if not self.events:
             return []
-        events, self._events = self._events, []
-        self._event_count += len(events)
-        return [Deliver(tuple(events))]
+        events, self.events = self.events, Arrivals()
+        return [Deliver(events)]
 
     def get_message_counts(self) -> AgentTraffic:
         """Return the numbers of events and control messages that this session has received."""
         controls = self._keepalive_count, self._request_count, self._shutdown_count, self._startup_count
-        return AgentTraffic(self._since, self._event_count, *controls)
+        return AgentTraffic(self._since, self._channel.event_count, *controls)
 
     def build_hello_response(self, agent: Agent) -> Effect:
         """Return the effect that acknowledges the startup message (hello) of an admitted agent.
@@ -264,4 +184,5 @@ class MessageReader:
         self.has_heartbeats = startup.wants_heartbeats and (self.has_receipts or self._rules.is_udp)
         self._has_ages = startup.wants_ages and self.has_heartbeats
         self._has_batches = startup.wants_batches and self._has_ages and self.has_receipts
+        self._channel.agree(has_receipts=self.has_receipts, has_batches=self._has_batches)
         return [AdmitAgent(agent, startup.version[:32] if startup.version else None)]

@@ -12,7 +12,10 @@ Pure: it takes data and the results of its driver (the I/O layer), and returns e
 A session knows its agent once a message was decrypted with that agent's key. While the session waits for the driver, it
 buffers later messages up to a size limit. One call processes a bounded number of messages, so that one peer cannot fill
 the memory or block the others; `MoreWaiting` signals that messages remain. Each failure gives a log line and ends this
-connection only. Source: docs/protocol/agent-channel.md 3.3, 3.7, 4.1, 9.1.
+connection only.
+
+The core's `Channel` holds the waiting envelopes, and reads the valid events of a bound agent itself. The session gets
+every other envelope. Source: docs/protocol/agent-channel.md 3.3, 3.7, 4.1, 9.1.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
+from garrison.analysis.native import Channel
 from garrison.ingest.protocol import presence, refusals
 from garrison.ingest.protocol.agent_key import AgentKey
 from garrison.ingest.protocol.effects import (
@@ -42,11 +46,10 @@ from garrison.ingest.protocol.effects import (
     SendMessage,
 )
 from garrison.ingest.protocol.foreign_protocols import describe_foreign_protocol
-from garrison.ingest.protocol.message_reader import MessageReader, Rules
+from garrison.ingest.protocol.message_reader import MessageReader, Rules, bind_channel
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, control, counters, node_probe
 from garrison.wire.address import is_source_address_allowed
-from garrison.wire.agent_frame import FrameReader, FrameTooBig
 from garrison.wire.agent_message import ById, CipherMethod, ClearPing, OpenedMessage, OpenFailure
 from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
@@ -56,12 +59,6 @@ MAX_UNIDENTIFIED_BYTES: Final = 32 * 1024
 
 MAX_WAITING_BYTES: Final = 512 * 1024
 """Maximum size of an agent's data that is buffered while its admission waits for other nodes."""
-
-MAX_STEP_MESSAGES: Final = 128
-"""A call ends after this many messages. Each event of a batch counts as one, and a batch is never divided."""
-
-MAX_STEP_BYTES: Final = 256 * 1024
-"""Maximum size of the messages that one call processes, which takes some milliseconds including analysis."""
 
 OTHER_NODE_OR_PROCESS: Final = "another node or process of this cluster"
 
@@ -85,34 +82,20 @@ class ChannelSession:
     _source: str
     _number: int = 0
     agent: Agent | None = field(default=None, init=False)
-    counters: Counters | None = field(default=None, init=False)
-    method: CipherMethod = field(default=CipherMethod.AES, init=False)
     is_bound: bool = field(default=False, init=False)
     is_greeted: bool = field(default=False, init=False)
     closed: bool = field(default=False, init=False)
-    last_valid_at: float = field(default=0.0, init=False)
     reported: Keepalive | None = field(default=None, init=False)
     """The last keepalive whose full content was recorded in the agent's status. `StatusReporter` sets this field."""
     _key: AgentKey | None = field(default=None, init=False)
-    _prefix: bytes = field(default=b"", init=False)
-    _reader: FrameReader = field(default_factory=FrameReader, init=False)
+    channel: Channel = field(init=False)
     messages: MessageReader = field(init=False)
-    _backlog: list[bytes] = field(default_factory=list, init=False)
-    _first: int = field(default=0, init=False)
-    """Index of the first message in `_backlog` that is not processed."""
     _queued_bytes: int = field(default=0, init=False)
-    step_messages: int = field(default=0, init=False)
-    step_bytes: int = field(default=0, init=False)
-    """Total size of the messages that the last call processed.
-
-    Each message counts with its received or its decompressed size, whichever is larger.
-    """
+    """The size of the messages that have arrived while the session waits for its driver."""
     _waiting: _Waiting = field(default=_Waiting.NOTHING, init=False)
     _held: tuple[bytes, OpenedMessage | None] | None = field(default=None, init=False)
     """The message that is held back until the I/O layer has completed the pending handshake step."""
     _challenge: str = field(default="", init=False)
-    _is_doomed: bool = field(default=False, init=False)
-    """True after an oversized frame has arrived. The connection is closed once the earlier messages are processed."""
     _foreign: str = field(default="", init=False)
     _was_probed: bool = field(default=False, init=False)
     """True after the first probe.
@@ -121,7 +104,24 @@ class ChannelSession:
     """
 
     def __post_init__(self) -> None:
-        self.messages = MessageReader(self._rules)
+        self.channel = Channel(verifies_counters=self._rules.verify_counters)
+        self.messages = MessageReader(self._rules, self.channel)
+
+    @property
+    def counters(self) -> Counters | None:
+        """The counters of the agent's last message."""
+        pair = self.channel.counters
+        return pair and Counters(*pair)
+
+    @property
+    def method(self) -> CipherMethod:
+        """The cipher of the agent's last message."""
+        return CipherMethod.BLOWFISH if self.channel.is_blowfish else CipherMethod.AES
+
+    @property
+    def last_valid_at(self) -> float:
+        """The monotonic time of the agent's last message."""
+        return self.channel.last_valid_at
 
     @property
     def key(self) -> AgentKey:
@@ -142,11 +142,11 @@ class ChannelSession:
     @property
     def has_backlog(self) -> bool:
         """True while complete messages wait to be processed."""
-        return self._first < len(self._backlog)
+        return self.channel.has_backlog
 
     def pending_envelopes(self) -> list[bytes]:
         """Return the encrypted messages that wait to be processed."""
-        return self._backlog[self._first :]
+        return self.channel.list_envelopes()
 
     def list_messages_received_before_bind(self) -> list[bytes]:
         """Return the encrypted messages that arrived before the connection was bound to its agent.
@@ -161,52 +161,42 @@ class ChannelSession:
     @property
     def buffered_bytes(self) -> int:
         """The number of bytes that this session holds in memory: an incomplete frame and the unprocessed messages."""
-        return self._reader.buffered_bytes + self._queued_bytes
+        return self.channel.incomplete_bytes + self._queued_bytes
 
     # -- data ---------------------------------------------------------------------------------------------------
 
-    def receive(self, data: bytes, now: float, received_at: float, *, defer: bool = False) -> list[Effect]:
+    def receive(self, data: bytes, now: float, received_at: float) -> list[Effect]:
         """Process data from the TCP stream and return the effects.
 
         `now` is monotonic time, and `received_at` is Unix seconds.
         """
-        return self.receive_envelopes(self.split_frames(data), now, received_at, defer=defer)
+        return self.receive_envelopes(self.split_frames(data), now, received_at)
 
     def split_frames(self, data: bytes) -> list[bytes]:
         """Feed TCP data to the frame reader and return the envelopes that are now complete, for `receive_envelopes`."""
-        try:
-            return [] if self.closed or self._is_doomed else self._reader.feed(data)
-        except FrameTooBig as error:
-            self._is_doomed = True
-            self._foreign = describe_foreign_protocol(data) if self._key is None else ""
-            return error.frames
+        envelopes = [] if self.closed else self.channel.split_frames(data)
+        if self._key is None and self.channel.is_broken:
+            self._foreign = self._foreign or describe_foreign_protocol(data)
+        return envelopes
 
     def process_backlog(self, now: float, received_at: float) -> list[Effect]:
         """Process a limited number of waiting messages and return their effects.
 
         A closed or waiting session processes nothing.
         """
-        self.step_messages = self.step_bytes = 0
+        self.channel.begin_step()
         return [] if self.closed or self.is_waiting else self._process_backlog_batch(now, received_at)
 
-    def receive_envelopes(
-        self, envelopes: list[bytes], now: float, received_at: float, *, defer: bool = False
-    ) -> list[Effect]:
-        """Process received frames or datagrams and return the effects.
-
-        With `defer`, only queue them and return `MoreWaiting`.
-        """
-        if self.closed or not (envelopes or (self._is_doomed and not self.has_backlog)):
+    def receive_envelopes(self, envelopes: list[bytes], now: float, received_at: float) -> list[Effect]:
+        """Process received frames or datagrams and return the effects."""
+        if self.closed or not (envelopes or (self.channel.is_broken and not self.has_backlog)):
             return []
         if self.awaits_challenge_reply:
             return self._find_challenge_response(envelopes)
         if self.is_waiting:
             return self._buffer_envelopes(envelopes)
-        if self._backlog:
-            self._backlog += envelopes
-        else:
-            self._backlog = envelopes
-        return [MoreWaiting()] if defer and self._backlog else self._process_backlog_batch(now, received_at)
+        self.channel.add_envelopes(envelopes)
+        return self._process_backlog_batch(now, received_at)
 
     def _buffer_envelopes(self, envelopes: list[bytes]) -> list[Effect]:
         """Buffer messages while the session waits for a handshake step.
@@ -220,40 +210,39 @@ class ChannelSession:
             text = f"Peer {self._source} sends too much data before it is admitted."
             return self._close_with_error(ChannelLogLine(logging.WARNING, text))
         self._queued_bytes = queued
-        self._backlog += envelopes
+        self.channel.add_envelopes(envelopes)
         return []
 
     def _process_backlog_batch(self, now: float, received_at: float) -> list[Effect]:
-        """Process waiting messages, up to MAX_STEP_MESSAGES and MAX_STEP_BYTES, and return their effects."""
+        """Process one step of the waiting messages, and return their effects."""
         effects: list[Effect] = []
-        backlog, place = self._backlog, self._first
-        last, messages = len(backlog), self.messages
-        self.step_messages = self.step_bytes = 0
-        while (
-            place < last
-            and self._waiting is _Waiting.NOTHING
-            and self.step_messages < MAX_STEP_MESSAGES
-            and self.step_bytes < MAX_STEP_BYTES
-            and not self.closed
-        ):
-            self._first = place = place + 1
-            effects += self._process_envelope(backlog[place - 1], now, received_at)
-            self.step_messages += 1 + messages.further_events
-            messages.further_events = 0
+        channel = self.channel
+        channel.begin_step()
+        self._pass_key_to_core()
+        while not (self.closed or self.is_waiting):
+            if (envelope := channel.read_events(now, received_at, self.messages.events)) is None:
+                break
+            effects += self._process_envelope(envelope, now, received_at)
+            self._pass_key_to_core()
         effects += self.messages.drain_events()
-        if self.closed or place >= len(backlog):
-            self._backlog, self._first, self._queued_bytes = [], 0, 0
+        if self.closed or not channel.has_backlog:
+            self._drop_backlog()
         elif self.is_waiting:
-            rest, self._backlog, self._first, self._queued_bytes = backlog[place:], [], 0, 0
-            effects += self._buffer_envelopes(rest)
+            self._queued_bytes = 0
+            effects += self._buffer_envelopes(channel.take_envelopes())
         else:
             effects.append(MoreWaiting())
-        if self._is_doomed and not (self.closed or self.has_backlog or self.is_waiting):
+        if channel.is_broken and not (self.closed or self.has_backlog or self.is_waiting):
             text = f"Too big message size from socket [{self._number}]."
             if self._foreign:
                 text += f" It came from {self._source}. {self._foreign}"
             effects += self._close_with_error(ChannelLogLine(logging.WARNING, text))
         return effects
+
+    def _pass_key_to_core(self) -> None:
+        """Let the core read events only while nothing needs to be decided about them."""
+        is_open = self.is_bound and not (self.closed or self.is_waiting)
+        self.channel.set_opener(self.key.opener if is_open else None)
 
     # -- responses of the driver ----------------------------------------------------------------------------------
 
@@ -267,7 +256,7 @@ class ChannelSession:
         assert self._waiting is _Waiting.KNOWN and self._held is not None
         envelope, _ = self._held
         self._waiting, self._held = _Waiting.NOTHING, None
-        self.counters = counters
+        self.channel.counters = counters
         if agent is None:
             effects = self._close_with_error(refusals.describe_unknown_agent(envelope, self._source))
         else:
@@ -328,7 +317,7 @@ class ChannelSession:
         if not is_accepted:
             return self._refuse_duplicate_connection(self.agent, other_source)
         self.is_bound = True
-        self._prefix = b"!" + self.agent.id.encode() + b"!"
+        bind_channel(self.channel, self.agent)
         assert opened is not None
         return self._process_decrypted_message(self.agent, opened, received_at) + self._process_backlog_batch(
             now, received_at
@@ -367,9 +356,8 @@ class ChannelSession:
         )
 
     def _drop_backlog(self) -> int:
-        count = len(self._backlog) - self._first
-        self._backlog, self._first, self._queued_bytes = [], 0, 0
-        return count
+        self._queued_bytes = 0
+        return len(self.channel.take_envelopes())
 
     def close_and_count_unprocessed(self) -> int:
         """Closes the session, and returns the number of messages that it has not processed."""
@@ -403,15 +391,12 @@ class ChannelSession:
         if self._rules.is_udp and self.is_bound:
             effects.append(ReleasedElsewhere(agent))
         self.is_bound = self.is_greeted = False
+        self._pass_key_to_core()
         return effects
 
     # -- envelopes and messages ---------------------------------------------------------------------------------
 
     def _process_envelope(self, envelope: bytes, now: float, received_at: float) -> list[Effect]:
-        prefix = self._prefix
-        if self.is_bound and envelope.startswith(prefix) and len(envelope) > len(prefix):
-            assert self.agent is not None
-            return self._decrypt_and_process_message(self.agent, envelope[len(prefix) :], now, received_at)
         try:
             classified = agent_message.classify_envelope(envelope)
         except OpenFailure:
@@ -460,18 +445,15 @@ class ChannelSession:
         except OpenFailure as failure:
             refusal = refusals.describe_decryption_failure(agent, self._source, ciphertext, failure)
             return self._close_with_error(refusal, is_undecrypted=True)
-        is_repeated = self.counters is not None and opened.counters <= self.counters
+        former = self.counters
+        is_repeated = former is not None and opened.counters <= former
         if is_repeated and self._rules.verify_counters:
-            verdict = counters.classify_counters_for_replay(self.counters, opened.counters)
-            lines = refusals.describe_reused_message_counters(
-                agent, self._source, opened, self.counters, verdict
-            )
+            verdict = counters.classify_counters_for_replay(former, opened.counters)
+            lines = refusals.describe_reused_message_counters(agent, self._source, opened, former, verdict)
             return self._close_with_error(*lines, is_undecrypted=True)
-        self.step_bytes += max(len(ciphertext), len(opened.message))
-        self.counters = opened.counters
+        size_bytes = max(len(ciphertext), len(opened.message))
+        self.channel.note_opened(opened.counters, opened.method is CipherMethod.AES, size_bytes, now)
         self.agent = agent
-        self.method = opened.method
-        self.last_valid_at = now
         if self.is_bound:
             return self._process_decrypted_message(agent, opened, received_at, len(ciphertext))
         self._held = (b"!%b!%b" % (agent.id.encode(), ciphertext), opened)

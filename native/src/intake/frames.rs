@@ -1,0 +1,59 @@
+//! Splits the byte stream of a connection into envelopes.
+//!
+//! ```text
+//! | length: u32, little-endian | envelope ...
+//! ```
+//!
+//! The agent has no core, so `wire/agent_frame.py` does the same for it. Tests compare both.
+
+use bytes::Bytes;
+
+const HEADER_BYTES: usize = 4;
+const MAX_ENVELOPE_BYTES: usize = 65_536;
+
+/// Holds at most one incomplete frame between two calls.
+#[derive(Default)]
+pub struct FrameReader {
+    incomplete: Vec<u8>,
+    /// True after the header of an oversized frame. The stream ends there.
+    pub is_broken: bool,
+}
+
+impl FrameReader {
+    /// Return the size of the incomplete frame, with its header.
+    pub fn measure(&self) -> usize {
+        self.incomplete.len()
+    }
+
+    /// Return the envelopes that `data` completes.
+    pub fn feed(&mut self, data: &[u8]) -> Vec<Bytes> {
+        let mut envelopes = Vec::new();
+        if self.is_broken {
+            return envelopes;
+        }
+        self.incomplete.extend_from_slice(data);
+        if find_frame_end(&self.incomplete).is_ok_and(|end| end.is_none()) {
+            return envelopes;
+        }
+        let mut rest = Bytes::from(std::mem::take(&mut self.incomplete));
+        loop {
+            match find_frame_end(&rest) {
+                Ok(Some(end)) => envelopes.push(rest.split_to(end).slice(HEADER_BYTES..)),
+                Ok(None) => break self.incomplete = rest.to_vec(),
+                Err(TooBig) => break self.is_broken = true,
+            }
+        }
+        envelopes
+    }
+}
+
+struct TooBig;
+
+/// Return the end of the first frame; None if it is incomplete.
+fn find_frame_end(data: &[u8]) -> Result<Option<usize>, TooBig> {
+    let Some(&header) = data.first_chunk() else { return Ok(None) };
+    match u32::from_le_bytes(header) as usize {
+        length if length > MAX_ENVELOPE_BYTES => Err(TooBig),
+        length => Ok(Some(HEADER_BYTES + length).filter(|&end| end <= data.len())),
+    }
+}
