@@ -68,7 +68,9 @@ def _paragraphs() -> Iterator[str]:
         "They win over `etc/internal_options.conf`."
     )
     yield _table(list_options(InternalOptions))
-    yield f"Other names have no effect. The range of these is checked all the same: {_names(internal.UNUSED_OPTION_RANGES)}."
+    yield f"Retired options give a warning: {_names(internal.RETIRED_OPTIONS)}."
+    unused = _names(internal.UNUSED_OPTION_RANGES)
+    yield f"Other names have no effect. The range of these is checked all the same: {unused}."
     yield "## api.yaml"
     yield "The file is `api/configuration/api.yaml`. A node without it serves neither the API nor the console."
     yield _table(_yaml_options(KEYS))

@@ -52,7 +52,7 @@ def test_process_tree_includes_all_descendants() -> None:
     [
         (["/usr/bin/python3", "-m", "garrison.cli.main", "node", "--home", "/x"], "garrison node"),
         (["/v/bin/python", "/v/bin/garrison", "node", "--home", "/x"], "garrison node"),
-        (["/v/bin/python3.11", "-I", "-m", "garrison.node.acceptor"], "garrison.node.acceptor"),
+        (["/v/bin/python3.11", "-I", "-m", "garrison.history.sealer"], "garrison.history.sealer"),
         (["/v/bin/nats-server", "-c", "x"], "nats-server"),
         (["/var/ossec/bin/wazuh-remoted"], "wazuh-remoted"),
         (["python3"], "python3"),

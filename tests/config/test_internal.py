@@ -79,3 +79,10 @@ def test_the_old_name_of_a_renamed_internal_option_sets_the_same_value_without_a
         override_options(DEFAULTS, f"{name}=7", faults, warns_unused=True) for name in (former, present)
     )
     assert by_former == by_present != DEFAULTS and faults.all == []
+
+
+def test_a_retired_option_changes_nothing_and_its_warning_names_the_remedy() -> None:
+    faults = Diagnostics("f")
+    assert override_options(DEFAULTS, "garrison.acceptors=6", faults) == DEFAULTS
+    (warning,) = faults.all
+    assert warning.is_warning and "LimitNOFILE" in str(warning)

@@ -15,8 +15,7 @@ from garrison.coordination.gateway import rights
 from garrison.core.errors import StoreError
 from garrison.correlation.memory_sync import ClaimMemory, ReadMemory, build_copy_request
 from garrison.correlation.store import Head, Row
-from garrison.pipeline.router import SLOTS, Lane
-from tests.equivalence.cluster import NODES, ChildAnalyzer, Cluster, Node
+from tests.equivalence.cluster import NODES, Cluster, Node
 from tests.equivalence.scenario import Line, compile_rules
 
 BRUTE_FORCE, SPRAY = 100110, 100112
@@ -61,11 +60,10 @@ async def refuse_at(cluster: Cluster, node: Node, count: int) -> None:
     await asyncio.sleep(4)
 
 
-async def move_agents(node: Node) -> None:
-    """Give all agents of a node to a new analyzer."""
-    node.pipeline.router.lanes[1] = Lane(ChildAnalyzer(node, 1))
-    async with node.group.hold_events(node.kill_analyzer):
-        await node.group.move_agents([1] * SLOTS, node.service)
+async def claim_again(node: Node) -> None:
+    """Make a node give up the memory of the agent 001 and claim it, as when that agent leaves and returns."""
+    await node.service.memory.release(["001"])
+    node.service.notify_agent_arrived("001")
 
 
 def test_a_restricted_node_neither_reads_nor_erases_the_memory_of_an_agent_elsewhere(tmp_path: Path) -> None:
@@ -308,7 +306,7 @@ def test_an_agent_that_leaves_a_node_with_a_full_disk_keeps_its_counts(
 
 
 @pytest.mark.parametrize("is_full_from_start", [False, True])
-def test_an_agent_that_changes_its_analyzer_on_a_full_disk_keeps_its_counts(
+def test_an_agent_that_is_claimed_again_on_a_full_disk_keeps_its_counts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_full_from_start: bool
 ) -> None:
     def refuse(*arguments: object, **options: object) -> int:
@@ -320,24 +318,12 @@ def test_an_agent_that_changes_its_analyzer_on_a_full_disk_keeps_its_counts(
         with monkeypatch.context() as patch:
             patch.setattr(node.store, "append", refuse)
             await refuse_at(cluster, node, 2)
-            cluster.loop.spawn(node.owner, move_agents(node), name="move")
+            cluster.loop.spawn(node.owner, claim_again(node), name="claim")
             await asyncio.sleep(1)
             await refuse_at(cluster, node, 2)
         await asyncio.sleep(3)
         kill(cluster, "n2")
         await refuse_at(cluster, cluster.nodes["n3"], 1)
-
-    assert simulate(tmp_path, scene) == [BRUTE_FORCE]
-
-
-def test_a_new_analyzer_has_the_memory_of_its_agents_before_their_next_event(tmp_path: Path) -> None:
-    async def scene(cluster: Cluster) -> None:
-        node = cluster.nodes["n2"]
-        await refuse_at(cluster, node, 5)
-        cluster.loop.spawn(node.owner, move_agents(node), name="move")
-        await asyncio.sleep(1)
-        assert node.group.find_analyzer("001") == 1 and "001" in node.service.memory.owned
-        await refuse_at(cluster, node, 1)
 
     assert simulate(tmp_path, scene) == [BRUTE_FORCE]
 
@@ -355,7 +341,7 @@ def test_a_slow_claim_does_not_hide_the_counts_of_the_node_to_which_the_agent_ha
 
         await refuse_at(cluster, former, 2)
         monkeypatch.setattr(former.service.memory, "_read_own_heads", read_heads_slowly)
-        cluster.loop.spawn(former.owner, move_agents(former), name="move")
+        cluster.loop.spawn(former.owner, claim_again(former), name="claim")
         await asyncio.sleep(0.2)
         await refuse_at(cluster, cluster.nodes["n3"], 1)
         await refuse_at(cluster, cluster.nodes["n3"], 2)

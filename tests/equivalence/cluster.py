@@ -8,7 +8,6 @@ whose write-ahead log keeps them until they are written.
 from __future__ import annotations
 
 import asyncio
-import itertools
 import random
 import shutil
 from collections import deque
@@ -16,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from garrison.alerts.record import Records, RuleTest
 from garrison.analysis.event import Arrival, Verdict
@@ -29,15 +28,12 @@ from garrison.coordination.identity.restricted_node_store import RestrictedNodeS
 from garrison.coordination.lease import Lease
 from garrison.coordination.presence import Presence
 from garrison.core.tasks import Stop, TaskSet
-from garrison.correlation.messages import SHARED, Command
+from garrison.correlation.messages import SHARED
 from garrison.correlation.service import CorrelationService
 from garrison.correlation.session import DetectionSession
 from garrison.correlation.store import CheckpointStore
 from garrison.node.cluster_view import DetectionClusterView
-from garrison.pipeline.analyzer_group import AnalyzerGroup
 from garrison.pipeline.events import EventPipeline
-from garrison.pipeline.router import SLOTS, Lane
-from garrison.processes.control_link import ProcessUnavailable
 from garrison.registry.statuses.store import AgentStatusTable
 from tests.equivalence.scenario import AGENTS, DURATION_S, SYSLOG, Line
 from tests.simulation.clocks import SimClock
@@ -46,12 +42,10 @@ from tests.simulation.loop import Owner, SimLoop
 from tests.support.clock import SeededEntropy
 
 NODES = ("n1", "n2", "n3")
-FAULTS = ("none", "move", "restart", "kill", "kill analyzer", "lost disk", "partition")
-FLUSH_S, LINK_S, SETTLE_S = 0.05, 0.02, 17.0
+FAULTS = ("none", "move", "restart", "kill", "lost disk", "partition")
+FLUSH_S, SETTLE_S = 0.05, 17.0
 RECONNECT_S = 3.0
 """The simulated watches resume within this time after the engine is back."""
-
-R = TypeVar("R")
 
 
 class AlertFiles:
@@ -59,7 +53,6 @@ class AlertFiles:
 
     def __init__(self, on_verdict: Callable[[Verdict, bytes], None], history: list[Arrival]) -> None:
         self.written: Callable[[int], None] = lambda count: None
-        self.is_dead = False
         self._on_verdict = on_verdict
         self._history = history
         self._buffered: list[tuple[Verdict, bytes]] = []
@@ -95,50 +88,9 @@ class AlertFiles:
 
     def _write_buffered(self) -> None:
         buffered, self._buffered = self._buffered, []
-        if not self.is_dead:
-            for verdict, event_id in buffered:
-                self._on_verdict(verdict, event_id)
-            self.written(self._analyzed)
-
-
-class ChildAnalyzer(AlertFiles):
-    """Stands in for an analyzer process. Its session is the product's, and it needs LINK_S to read an event."""
-
-    pending_bytes = 0
-
-    def __init__(self, node: Node, number: int) -> None:
-        super().__init__(lambda verdict, event_id: None, [])
-        self._node, self._number = node, number
-        self._unread: deque[list[Arrival]] = deque()
-        self._pipeline = node.make_pipeline(self)
-
-    def send(self, events: list[Arrival]) -> None:
-        self._unread.append(events)
-        asyncio.get_running_loop().call_later(LINK_S, self._read)
-
-    def _read(self) -> None:
-        if not self.is_dead:
-            self._pipeline.submit_agentless_events(self._unread.popleft())
-            self._report_progress()
-
-    def _report_progress(self) -> None:
-        assert not self._pipeline.failed
-        self._node.pipeline.note_progress(self._number, self._pipeline.received, self._analyzed)
-
-    async def wait_for_room(self) -> None:
-        pass
-
-    async def execute(self, command: Command[R]) -> R:
-        await asyncio.sleep(LINK_S / 4)
-        if self.is_dead:
-            raise ProcessUnavailable("the other process ended")
-        result = await self._pipeline.execute(command)
-        self._report_progress()
-        await asyncio.sleep(LINK_S / 4)
-        return result
-
-    def write(self, verdicts: Verdicts, can_respond: RuleTest | None = None) -> Records:
-        return self._node.files.write(verdicts)
+        for verdict, event_id in buffered:
+            self._on_verdict(verdict, event_id)
+        self.written(self._analyzed)
 
 
 class Node:
@@ -172,11 +124,11 @@ class Node:
         self.store = CheckpointStore(cluster.folder / name / "checkpoints.db")
         self.files = AlertFiles(cluster.record_verdict, cluster.histories.setdefault(name, []))
         self.pipeline = self.make_pipeline(self.files)
-        self.group = AnalyzerGroup(self.pipeline, clock)
-        self.service = service = CorrelationService(link, view, self.group, self.store, clock, self._entropy)
+        self.service = service = CorrelationService(
+            link, view, self.pipeline, self.store, clock, self._entropy
+        )
         Dispatcher(link, self.lease, clock).add(service, service.memory)
         view.notify_of_changes(service)
-        self._numbers = itertools.count(1)
 
     def make_pipeline(self, files: AlertFiles) -> EventPipeline:
         program, session = self._cluster.program, None
@@ -189,23 +141,6 @@ class Node:
 
     def get_time(self) -> float:
         return self.clock.now().timestamp()
-
-    async def _move_agents_between_analyzers(self) -> None:
-        """Keep two analyzer processes, and divide the agents anew every few seconds."""
-        router, chance = self.pipeline.router, self._cluster.chance
-        while True:
-            while len(router.lanes) < 2:
-                number = next(self._numbers)
-                router.lanes[number] = Lane(ChildAnalyzer(self, number))
-            async with self.group.hold_events(self.kill_analyzer):
-                await self.group.move_agents(
-                    chance.choices(self.group.list_analyzers(), k=SLOTS), self.service
-                )
-            await asyncio.sleep(chance.uniform(1.0, 8.0))
-
-    def kill_analyzer(self, number: int) -> None:
-        cast(ChildAnalyzer, self.pipeline.router.lanes[number].analyzer).is_dead = True
-        self.group.remove(number, self.service)
 
     def submit(self, arrival: Arrival, journal: deque[Arrival]) -> None:
         """Analyze an event, and remove it from `journal` once it is written."""
@@ -227,15 +162,11 @@ class Node:
             self.presence.settled.is_set() and self.lease.get_holder()
         ):
             await self.clock.sleep(0.1)
-        if self._cluster.has_analyzers:
-            tasks.start(self._move_agents_between_analyzers(), name="analyzers")
         self.replay()
         self.is_open = True
         await self._stop.wait()
         if self._cluster.is_sharing:
             await self.service.finish()
-        for number in list(self.pipeline.router.lanes):
-            self.kill_analyzer(number)
         self.pipeline.finish_waiting_events()
         await self.files.flush()
         stop.set()
@@ -264,8 +195,6 @@ class Cluster:
     ) -> None:
         self.chance, self.loop = random.Random(seed), SimLoop(seed)
         self.program, self.folder, self.is_sharing = program, folder, is_sharing
-        self.has_analyzers = False
-        """True if each node divides its agents between three analyzers."""
         self.hub = SimHub(self.loop, Network(self.chance), NODES[:1] if is_classic else NODES, self.chance)
         self.skews_s: dict[str, float] = {}
         self.restricted: set[str] = set()
@@ -391,9 +320,6 @@ class Cluster:
             self._excuse_last_two_seconds(node)
             node.is_open = False
             self.loop.kill(node.owner)
-        elif fault == "kill analyzer":
-            self._kill_analyzer(node)
-            return
         elif fault == "partition":
             await self._cut_off(node, lines)
             return
@@ -430,10 +356,6 @@ class Cluster:
                 moved.add(line.sender)
                 self.excused.add(line.key)
             nodes[line.sender] = name
-
-    def _kill_analyzer(self, node: Node) -> None:
-        self._excuse_last_two_seconds(node)
-        self.run_on(node, node.kill_analyzer, next(iter(node.pipeline.router.lanes)))
 
     async def _cut_off(self, node: Node, lines: list[Line]) -> None:
         self.hub.network.split([node.name], [name for name in NODES if name != node.name])

@@ -1,4 +1,4 @@
-"""The scenario on real nodes: three candidates, of which m2 has two analyzer processes, and agents behind nginx.
+"""The scenario on real nodes: three candidates, of which m2 has two analyzer threads, and agents behind nginx.
 
     python -m tests.equivalence.processes [FAULT ...]
 
@@ -219,7 +219,7 @@ def run_on_processes(
             )
             conf.write_text(conf.read_text().replace("</ossec_config>", block))
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:
-            options.write("garrison.acceptors=1\ngarrison.analyzers=2\n")
+            options.write("garrison.analyzers=2\n")
         nodes.start()
         nodes.promote("m1")
         agents, front = enroll(nodes, len(AGENTS)), nodes["m1"].address.rsplit(".", 1)[0] + ".200"

@@ -46,13 +46,12 @@ class Outcome:
 
 
 def run_seed(seed: int, *, is_sharing: bool = True) -> tuple[str, Outcome]:
-    """Return the fault and the outcome of one run. The seed also picks the cluster's form, its analyzers and the ruleset."""
+    """Return the fault and the outcome of one run. The seed also picks the cluster's form and the ruleset."""
     variant, fault = seed // len(FAULTS), FAULTS[seed % len(FAULTS)]
     program = compile_rules(has_stock_rules=variant % 4 == 1 and ROOT.exists())
     lines = draw_lines(seed)
     with tempfile.TemporaryDirectory(prefix="equivalence", dir=find_memory_folder()) as folder:
         cluster = Cluster(seed, program, Path(folder), is_classic=variant % 3 == 2, is_sharing=is_sharing)
-        cluster.has_analyzers = is_sharing and (fault == "kill analyzer" or variant % 5 in (1, 3))
         cluster.run(lines, fault)
     expected, seen = find_expected_alerts(program, lines), Counter(list_alert_keys(program, cluster.verdicts))
     seen |= expected & Counter(list_yielded_keys(program, cluster.verdicts))

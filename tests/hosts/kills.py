@@ -14,8 +14,8 @@ from garrison.hosts.schema import store_path
 from garrison.hosts.tables import FILES
 from garrison.registry.model import Agent
 from tests.hosts.played_host import PlayedHost
+from tests.node.cluster.test_drain import enroll
 from tests.node.cluster.test_host_states import MEMBERS, connect, synchronize
-from tests.node.test_processes import enroll
 from tests.support.cluster import Cluster, cluster
 
 ROWS, ROWS_PER_S = 600, 100

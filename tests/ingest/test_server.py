@@ -493,12 +493,10 @@ def test_at_the_open_file_limit_new_connections_are_rejected_and_existing_ones_a
     scene(play())
 
 
-def test_listening_socket_sets_tcp_keepalive_options_and_allows_port_reuse(tmp_path: Path) -> None:
+def test_listening_socket_sets_tcp_keepalive_options(tmp_path: Path) -> None:
     node = Node(tmp_path)
     options = InternalOptions(remoted_tcp_keepidle_s=31, remoted_tcp_keepintvl_s=11, remoted_tcp_keepcnt=4)
-    with open_listening_socket(node.config, options, socket.SOCK_STREAM, reuse_port=True) as one:
-        with open_listening_socket(node.config, options, socket.SOCK_STREAM, reuse_port=True):
-            pass
+    with open_listening_socket(node.config, options, socket.SOCK_STREAM) as one:
         assert one.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
         values = (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT)
         assert [one.getsockopt(socket.IPPROTO_TCP, value) for value in values] == [31, 11, 4]

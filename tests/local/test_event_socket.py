@@ -88,7 +88,7 @@ async def test_unwritten_and_unread_events_come_after_the_next_start(tmp_path: P
     lab.events.submit_now([b"8:sys|:check:unwritten"])
     send_datagram(tmp_path, b"1:[001] (web001) any->lookup:unread")
     server.close()
-    lab.journals.close(are_acceptors_drained=True)
+    lab.journals.close()
     lab, stop = LocalLab(tmp_path), Stop()
     replaying = start_task(lab.journals.run(stop), name="replay")
     await lab.journals.schedule_replay()

@@ -21,10 +21,10 @@ SETTLED_AFTER_S = 15.0
 """Missing lines count as lost when no line has arrived for this time."""
 
 FORMS = {
-    "one process": {"garrison.acceptors": 0, "garrison.analyzers": 0},
-    "several": {"garrison.acceptors": 2, "garrison.analyzers": 2},
-    "without receipts": {"garrison.acceptors": 0, "garrison.analyzers": 0, "garrison.receipts": 0},
-    "agents over UDP": {"garrison.acceptors": 0, "garrison.analyzers": 0},
+    "no threads": {"garrison.analyzers": 0},
+    "threads": {"garrison.analyzers": 2},
+    "without receipts": {"garrison.analyzers": 0, "garrison.receipts": 0},
+    "agents over UDP": {"garrison.analyzers": 0},
 }
 Diagnostic = Callable[[Site], None]
 
@@ -101,14 +101,6 @@ def kill_engine(site: Site) -> None:
     os.kill(site.node.engine_pid(), signal.SIGKILL)
 
 
-def kill_acceptor(site: Site) -> None:
-    os.kill(site.pid("acceptor 1"), signal.SIGKILL)
-
-
-def kill_analyzer(site: Site) -> None:
-    os.kill(site.pid("analyzer 1"), signal.SIGKILL)
-
-
 def kill_agent(site: Site) -> None:
     site.agents["a1"].kill()
     site.agents["a1"].start()
@@ -124,16 +116,13 @@ FAULTS: dict[str, Diagnostic] = {
     "restart while the disk hangs": restart_on_hanging_disk,
     "I/O errors until a restart": failing_disk,
     "kill -9 of the engine": repeated(kill_engine),
-    "kill -9 of an acceptor": repeated(kill_acceptor),
-    "kill -9 of the analyzer": repeated(kill_analyzer),
     "kill -9 of an agent": repeated(kill_agent),
     "kill -9 of the node": repeated(Site.kill_node),
 }
 NEEDS_DISK = {full_disk, hanging_disk, restart_on_hanging_disk, failing_disk}
-NEEDS_PROCESSES = {"kill -9 of an acceptor", "kill -9 of the analyzer"}
-MAY_LOSE = {"kill -9 of an acceptor", "kill -9 of the node"}
-"""Without receipts, these faults lose the lines that wait in the kernel."""
-WITH_RECEIPTS = {"one process", "several"}
+MAY_LOSE = {"kill -9 of the node"}
+"""Without receipts, this fault loses the lines that wait in the kernel."""
+WITH_RECEIPTS = {"no threads", "threads"}
 
 
 @dataclass(frozen=True)
@@ -164,7 +153,7 @@ def play(
                 fault = FAULTS[name]
                 if fault in NEEDS_DISK and site.disk is None:
                     say(f"{name}: skipped: a disk of its own cannot be mounted ({site.why_no_disk})")
-                elif name not in NEEDS_PROCESSES or form == "several":
+                else:
                     rows.append(_befall(site, name, fault))
                     say(f"{form}, {name}: {rows[-1].lost} of {rows[-1].sent} lost")
             return rows

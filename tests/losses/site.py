@@ -63,7 +63,7 @@ class Reader:
 
 @dataclass
 class Site:
-    """The node and its agents. `options` are internal options of all, such as `garrison.acceptors`."""
+    """The node and its agents. `options` are internal options of all, such as `garrison.analyzers`."""
 
     folder: Path
     options: dict[str, int]
@@ -204,11 +204,6 @@ class Site:
         """Return the number of events that the node reports as lost."""
         return self._told_earlier + int((self.status() or {"lost": 0})["lost"])
 
-    def pid(self, name: str) -> int:
-        """The id of a child process of the node."""
-        rows = (self.status() or {"processes": []})["processes"]
-        return int(next(row["pid"] for row in rows if row["name"] == name))
-
     def until(self, condition: Callable[[], Any], within_s: float, what: str) -> None:
         """Returns once `condition` is true."""
         deadline = time.monotonic() + within_s
@@ -229,7 +224,7 @@ class Site:
         self.until(is_caught_up, 180, "the agents have caught up")
 
     def until_well(self) -> None:
-        """The node serves all agents, and each of its processes runs."""
+        """The node serves all agents."""
 
         def is_well() -> bool:
             status = self.status()
@@ -240,7 +235,6 @@ class Site:
                 and status["agents"]
                 + sum((self.status(each) or {}).get("agents", 0) for each in self.nodes[1:])
                 == len(self.agents)
-                and all(row["open"] for row in status["processes"])
             )
 
         self.until(is_well, 180, "all agents are served")

@@ -127,7 +127,7 @@ def test_new_agents_behind_nginx_connect_to_healthy_nodes_when_a_worker_is_parti
 def test_a_partitioned_worker_keeps_its_agents_while_new_agents_connect_to_other_nodes(
     site: Site, balancer: str
 ) -> None:
-    master, worker = start_nodes(site, internal="" if balancer == "haproxy" else "garrison.acceptors=2\n")
+    master, worker = start_nodes(site)
     if balancer == "hand-written hash":
         start_hand_written(site, "hash $remote_addr consistent;", [master, worker])
     else:
@@ -234,7 +234,7 @@ def test_udp_agents_behind_nginx_move_to_another_node_when_their_node_is_drained
 def test_no_event_of_a_udp_agent_is_lost_when_several_nginx_processes_forward_its_datagrams(
     site: Site,
 ) -> None:
-    master, worker = start_nodes(site, protocol="tcp,udp", internal="garrison.acceptors=2\n")
+    master, worker = start_nodes(site, protocol="tcp,udp")
     block = f"server {{ listen 1514 udp; proxy_pass {worker.address}:1514; }}"
     block += f"server {{ listen 1515; proxy_pass {master.address}:1515; }}"
     site.nginx_with_stream("lb", block, workers=4)

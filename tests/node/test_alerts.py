@@ -1,4 +1,4 @@
-"""Alerts of three real nodes are searched and streamed on one: a master, a worker with an analyzer process, and a
+"""Alerts of three real nodes are searched and streamed on one: a master, a worker with an analyzer thread, and a
 worker with an issued identity."""
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ HISTORY = {
     "m1": "<history><seal_after>2s</seal_after></history>",
     "w2": "<history><seal_after>2s</seal_after></history>",
 }
-OWN_ANALYZER = "garrison.acceptors=1\ngarrison.analyzers=1\n"
+OWN_ANALYZER = "garrison.analyzers=1\n"
 OWN_ALERTS = "garrison.shared_detection=0\n"
 """Else the master counts the failed logins of a worker's syslog senders, and writes their alerts."""
 

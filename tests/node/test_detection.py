@@ -13,7 +13,7 @@ from tests.support.cluster import cluster
 from tests.support.json_lines import read_rows
 from tests.support.ports import free_ports
 
-OPTIONS = {"garrison.acceptors": 1, "garrison.analyzers": 1, "garrison.detection_memory_mb": 1}
+OPTIONS = {"garrison.analyzers": 1, "garrison.detection_memory_mb": 1}
 RULES = rule(200110, "<match>cold store open</match>", 'level="8"') + child(100001, "", parent="5716")
 
 

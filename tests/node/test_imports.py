@@ -1,4 +1,4 @@
-"""A node and its analyzers start without the large modules that only some requests need."""
+"""A node starts without the large modules that only some requests need."""
 
 from __future__ import annotations
 
@@ -15,20 +15,9 @@ from garrison.core.errors import Refused
 UNUSED_AT_START = {"duckdb", "httpx2", "uvicorn", "prometheus_client", "urllib.request"}
 
 
-@pytest.mark.parametrize(
-    ("modules", "unused"),
-    [
-        (
-            "garrison.node.service, garrison.api.backend.service, garrison.node.console",
-            {"garrison.api.route_table", "garrison.console.page_table"},
-        ),
-        ("garrison.processes.analyzer.process", {"cryptography", "nats", "psutil", "garrison.api"}),
-    ],
-    ids=["node", "analyzer"],
-)
-def test_a_starting_process_imports_no_large_module_that_it_does_not_use(
-    modules: str, unused: set[str]
-) -> None:
+def test_a_starting_node_imports_no_large_module_that_it_does_not_use() -> None:
+    modules = "garrison.node.service, garrison.api.backend.service, garrison.node.console"
+    unused = {"garrison.api.route_table", "garrison.console.page_table"}
     command = [sys.executable, "-c", f"import sys, {modules}; print(*sys.modules)"]
     loaded = subprocess.run(command, capture_output=True, check=True, text=True, timeout=60).stdout.split()
     assert (UNUSED_AT_START | unused).intersection(loaded) == set()

@@ -15,9 +15,9 @@ from garrison.core.entropy import SystemEntropy
 from garrison.core.tasks import Stop, start_task
 from garrison.registry.model import Agent
 from tests.agent.test_against_manager import agent_running, append, lay_out
+from tests.node.cluster.test_drain import enroll
 from tests.node.cluster.test_host_states import connect
 from tests.node.cluster.test_shared_detection import read_alerts, wait, wait_for_alerts
-from tests.node.test_processes import enroll
 from tests.node.test_responding import RESPONSE, configure, program, told
 from tests.support.cluster import Cluster, cluster
 from tests.support.wait import until
@@ -72,9 +72,9 @@ def test_old_lines_of_a_stock_agent_raise_a_marked_alert_and_only_the_burst_is_b
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("processes", "protocol"), [(0, "udp"), (1, "tcp")])
+@pytest.mark.parametrize(("threads", "protocol"), [(0, "udp"), (1, "tcp")])
 def test_lines_from_an_outage_count_by_their_reading_after_a_restart_of_the_agent(
-    tmp_path: Path, processes: int, protocol: str
+    tmp_path: Path, threads: int, protocol: str
 ) -> None:
     home, log, clock = tmp_path / "agent", tmp_path / "auth.log", SkippingClock()
     log.touch()
@@ -102,7 +102,7 @@ def test_lines_from_an_outage_count_by_their_reading_after_a_restart_of_the_agen
             await wait_for_alerts(nodes, LOGIN, 1)
             await wait_for_alerts(nodes, SPRAY, 1)
 
-    options = {"garrison.analyzers": processes, "garrison.acceptors": processes}
+    options = {"garrison.analyzers": threads}
     with cluster(tmp_path, workers=1, start=False, options=options) as nodes:
         worker = nodes["w1"].home / "etc/ossec.conf"
         worker.write_text(worker.read_text().replace("<protocol>tcp<", "<protocol>tcp,udp<"))

@@ -86,9 +86,9 @@ async def our_agent(nodes: Cluster, node: str, agent: Agent, home: Path) -> Asyn
         await process.wait()
 
 
-@pytest.fixture(params=[0, 1], ids=["one process", "an analyzer"])
+@pytest.fixture(params=[0, 1], ids=["no thread", "one thread"])
 def nodes(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    options = {"garrison.analyzers": request.param, "garrison.acceptors": request.param}
+    options = {"garrison.analyzers": request.param}
     with cluster(tmp_path, workers=1, start=False, options=options) as made:
         places = (("local", 100100), ("defined-agent", 100101), ("server", 100102), ("all", 100103))
         configure(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 import subprocess
 import sys
 from pathlib import Path
@@ -10,9 +11,7 @@ import pytest
 
 from garrison.pipeline.event_counts_store import (
     AGENTLESS,
-    FIRST_ACCEPTOR,
     LOSS_REPORT_S,
-    REPORTED,
     SERVER,
     WRITTEN,
     CrashLossReport,
@@ -35,18 +34,22 @@ os.kill(os.getpid(), 9)
     assert counts.reset_at_startup() == 0, "reported once"
 
 
-def test_restarted_process_resumes_the_event_counters_of_the_previous_process(tmp_path: Path) -> None:
-    hub = EventCounts(tmp_path, tmp_path)
-    hub.reset_at_startup()
-    hub.set_count(AGENTLESS, 5)
-    for taken in (10, 20):
-        EventCounts(tmp_path, tmp_path).set_count(FIRST_ACCEPTOR, taken)
-    EventCounts(tmp_path, tmp_path).set_count(WRITTEN, 30)
-    assert hub.count_lost_events() == 5
-    hub.set_count(REPORTED, 4)
-    assert hub.count_lost_events() == 1
-    hub.set_count(REPORTED, 9)
-    assert hub.count_lost_events() == 0, "never negative"
+def test_the_events_of_all_senders_count_and_a_loss_is_never_negative(tmp_path: Path) -> None:
+    counts = EventCounts(tmp_path, tmp_path)
+    counts.set_count(AGENTLESS, 5)
+    counts.set_count(SERVER, 30)
+    counts.set_count(WRITTEN, 31)
+    assert counts.count_lost_events() == 4
+    counts.set_count(WRITTEN, 40)
+    assert counts.count_lost_events() == 0
+
+
+def test_the_counts_of_release_0_4_0_cause_no_false_report(tmp_path: Path) -> None:
+    EventCounts(tmp_path / "home", tmp_path)
+    (path,) = tmp_path.iterdir()
+    written, reported, server = 10, 90, 100
+    path.write_bytes(struct.pack("<3Q", written, reported, server).ljust(1024, b"\0"))
+    assert EventCounts(tmp_path / "home", tmp_path).reset_at_startup() == 0
 
 
 def test_a_clean_shutdown_leaves_no_count_files(tmp_path: Path) -> None:

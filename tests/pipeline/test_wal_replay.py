@@ -15,6 +15,7 @@ from garrison.config.home import Home
 from garrison.config.model import WalMode
 from garrison.core.tasks import Stop, start_task
 from garrison.ingest.protocol.message_reader import parse_agent_event
+from garrison.ingest.wal import WriteAheadLog
 from garrison.outputs.alert import decode_alert
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.events import EventPipeline
@@ -86,11 +87,24 @@ def test_unwritten_events_are_replayed_once(tmp_path: Path, caplog: pytest.LogCa
         second = NodeRun(tmp_path)
         await second.replay()
         await second.receive(own, numbered(5, b"1:log:" + line(4)))  # a repeat, and a reused number
-        second.journals.close(are_acceptors_drained=True)
+        second.journals.close()
 
     asyncio.run(play())
     assert sorted(alerted(tmp_path)) == [line(number) for number in range(5)]
     assert "no key of agent '002'" in caplog.text and not Home(tmp_path).event_journal.exists()
+
+
+def test_the_journal_of_an_acceptor_of_release_0_4_0_is_replayed(tmp_path: Path) -> None:
+    async def play() -> None:
+        journal = WriteAheadLog(Home(tmp_path), WalMode.DISK, "acceptor1", FakeClock())
+        journal.append([(WEB.id, [StockAgent(WEB).seal(b"1:log:" + line(0))])], 1e9, is_sealed=True)
+        node = NodeRun(tmp_path)
+        await node.replay()
+        assert node.left.result() == 1
+        node.journals.close()
+
+    asyncio.run(play())
+    assert alerted(tmp_path) == [line(0)] and not Home(tmp_path).event_journal.exists()
 
 
 def test_an_event_that_repeatedly_crashes_the_node_is_quarantined_and_all_others_are_replayed(
@@ -164,7 +178,7 @@ def test_an_event_submitted_through_the_api_is_quarantined_if_it_crashes_the_nod
         await last.replay()
         last.journals.submit_agentless_events(upload)
         await last.sink.flush()
-        last.journals.close(are_acceptors_drained=True)
+        last.journals.close()
 
     asyncio.run(play())
     assert alerted(tmp_path) == [line(1), line(1)] and not Home(tmp_path).event_journal.exists()

@@ -30,7 +30,7 @@ from tests.support.wait import MAX_PAUSE_S, passes
 
 KEY = "0123456789abcdef0123456789abcdef"
 FORM = os.environ.get("GARRISON_TEST_OPTIONS", "")
-"""Internal options for all nodes of a test run, such as `garrison.acceptors=2 garrison.analyzers=1`."""
+"""Internal options for all nodes of a test run, such as `garrison.event_journal=2 garrison.analyzers=1`."""
 GARRISON = (sys.executable, "-m", "garrison.cli.main")
 ANSWER_WITHIN_S = 60.0
 ENDS_WITHIN_S = 90.0
@@ -122,7 +122,7 @@ class Cluster:
     enroll_port: int
     nodes: dict[str, NodeProcess] = field(default_factory=dict)
     options: dict[str, int] = field(default_factory=dict)
-    """Internal options of every node, such as `garrison.acceptors`."""
+    """Internal options of every node, such as `garrison.analyzers`."""
     api_port: str = "off"
     console_port: str = "off"
     program: tuple[str, ...] = GARRISON

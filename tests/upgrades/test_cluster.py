@@ -148,7 +148,7 @@ def test_transfer_starts_again_on_a_restricted_node_after_the_master_is_killed(t
         assert (task["status"], task["node"], task["new_version"]) == ("Done", "w1", "v4.14.7")
         stock.close()
 
-    with cluster(tmp_path, masters=3, options={"garrison.acceptors": 1}) as nodes:
+    with cluster(tmp_path, masters=3) as nodes:
         identity = str(tmp_path / "w1.identity")
         assert nodes.garrison("m1", "cluster", "issue", "w1", "--out", identity).returncode == 0
         nodes.add("w1", nodes["m1"].address.rsplit(".", 1)[0] + ".100", "worker", "--identity", identity)

@@ -15,7 +15,7 @@ from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.registry.model import Agent
 from garrison.vulnerabilities.folder_store import DECISIONS, FEED, VulnerabilityFolder
 from tests.hosts.lab import row_event
-from tests.node.test_processes import enroll
+from tests.node.cluster.test_drain import enroll
 from tests.support.cluster import Cluster, cluster
 from tests.support.json_lines import read_rows
 from tests.support.peers.stock_agent import StockAgent
@@ -82,7 +82,7 @@ def test_a_real_cluster_imports_a_feed_lists_vulnerabilities_and_records_a_vex_d
 ) -> None:
     with cluster(tmp_path, masters=3, start=False, has_api=True) as nodes:
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:
-            options.write("garrison.acceptors=1\ngarrison.analyzers=1\n")
+            options.write("garrison.analyzers=1\n")
         nodes.start()
         nodes.promote("m1")
         first = make_feed(tmp_path / "first", at=day(-1000))

@@ -213,10 +213,9 @@ class Node:
                 deps,
                 duties.current_placement,
                 data.cluster_keys.credentials.files,
-                self.certificates.list_problems,
+                lambda: list(filter(None, [*self.certificates.list_problems(), self.events.plan.problem])),
                 lambda: [
                     self.status.describe_disk_fault(),
-                    self.events.plan.problem,
                     *self.status.list_alarms(),
                 ],
             ),

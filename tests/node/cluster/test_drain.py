@@ -57,11 +57,11 @@ async def garrison(nodes: Cluster, name: str, *words: str) -> tuple[int, str, st
     return done.returncode, done.stdout, done.stderr
 
 
-FORMS = {"one process": {}, "several": {"garrison.acceptors": 2, "garrison.analyzers": 1}}
+FORMS = {"by the load": {}, "one thread": {"garrison.analyzers": 1}}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("form", ["one process", pytest.param("several", marks=pytest.mark.long)])
+@pytest.mark.parametrize("form", ["by the load", pytest.param("one thread", marks=pytest.mark.long)])
 def test_no_log_line_is_lost_or_duplicated_when_a_node_is_drained_killed_and_undrained(
     tmp_path: Path, form: str
 ) -> None:

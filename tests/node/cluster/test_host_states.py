@@ -15,7 +15,7 @@ from garrison.registry.model import Agent
 from garrison.wire import control
 from tests.hosts.lab import row_event
 from tests.hosts.played_host import PlayedHost
-from tests.node.test_processes import enroll
+from tests.node.cluster.test_drain import enroll
 from tests.support.cluster import Cluster, cluster
 from tests.support.json_lines import read_rows
 from tests.support.peers.stock_agent import StockAgent
@@ -102,7 +102,7 @@ async def play(nodes: Cluster, agent: Agent) -> None:
 def test_host_states_survive_a_node_kill_and_the_agent_moving_to_another_node(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, start=False) as nodes:
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:
-            options.write("garrison.acceptors=1\ngarrison.analyzers=1\n")
+            options.write("garrison.analyzers=1\n")
         nodes.start()
         identity = str(tmp_path / "w1.identity")
         assert nodes.garrison("m1", "cluster", "issue", "w1", "--out", identity).returncode == 0

@@ -12,8 +12,8 @@ import pytest
 
 from garrison.registry.model import Agent
 from tests.equivalence.scenario import DECODERS, RULES
+from tests.node.cluster.test_drain import enroll
 from tests.node.cluster.test_host_states import connect
-from tests.node.test_processes import enroll
 from tests.support.cluster import Cluster, cluster
 from tests.support.json_lines import read_rows
 from tests.support.peers.stock_agent import StockAgent
@@ -134,7 +134,7 @@ def test_three_candidates_and_a_restricted_node_detect_like_one_while_the_master
     with cluster(tmp_path, masters=3, start=False) as nodes:
         add_rules(nodes)
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:
-            options.write("garrison.acceptors=1\ngarrison.analyzers=1\n")
+            options.write("garrison.analyzers=1\n")
         nodes.start()
         nodes.promote("m1")
         identity = str(tmp_path / "w1.identity")

@@ -35,7 +35,7 @@ def test_each_log_line_is_indexed_exactly_once_when_nodes_and_opensearch_are_kil
     site.build()
     master, worker = site.nodes
     with (worker.home / "etc/local_internal_options.conf").open("a") as options:
-        options.write("garrison.acceptors=2\ngarrison.analyzers=1\ngarrison.event_journal=3\n")
+        options.write("garrison.analyzers=1\ngarrison.event_journal=3\n")
     for node in site.nodes:
         with (node.home / "etc/ossec.conf").open("a") as conf:
             conf.write(f"<ossec_config>{indexer_section(f'http://127.0.0.1:{port}')}</ossec_config>")

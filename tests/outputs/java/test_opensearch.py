@@ -14,7 +14,7 @@ import pytest
 
 from garrison.hosts import tables
 from tests.hosts.lab import HostLab, row_event
-from tests.node.test_processes import enroll
+from tests.node.cluster.test_drain import enroll
 from tests.outputs.java.servers import opensearch
 from tests.outputs.lab import OutputLab, alert, indexer_section
 from tests.outputs.test_schemas import real_alerts

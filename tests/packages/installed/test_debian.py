@@ -58,9 +58,7 @@ def test_sandboxed_services_can_bind_low_ports_read_private_logs_and_start_subpr
     assert "Garrison" in machine.wait("curl -fsSkL https://10.0.0.1")
     machine.sh("echo 'Dec 25 10:00:00 web sshd[9]: Invalid user eve from 192.0.2.7 port 1' >>private.log")
     machine.wait(has_alert("192.0.2.7"))
-    machine.sh(
-        "printf 'garrison.acceptors=1\ngarrison.analyzers=1\n' >/etc/garrison/local_internal_options.conf"
-    )
+    machine.sh("printf 'garrison.analyzers=1\n' >/etc/garrison/local_internal_options.conf")
     machine.sh("systemctl restart garrison-manager; " + failed_login("192.0.2.8"))
     machine.wait(has_alert("192.0.2.8"))
     assert not re.findall(

@@ -58,7 +58,7 @@ class Survey:
     faults: Sequence[Text] = ()
     """Errors in the node's own configuration or disk, each as "problem: remedy"."""
     warnings: Sequence[Text] = ()
-    """The problems of the node's certificates, in the same form."""
+    """The problems of the node's certificates and limits, in the same form."""
     live: Sequence[NodeInfo] = ()
     absent: Sequence[NodeInfo] = ()
     """The nodes that belong to the cluster and are not connected."""

@@ -1,0 +1,88 @@
+"""The agents and threads that a node plans for, and its report of a machine that allows too few agents."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from garrison.config.model import InternalOptions
+from garrison.node.limits import MachineLimits, plan_node
+from garrison.node.limits_reader import read_machine_limits
+from tests.support.cluster import cluster
+
+GIB = 1 << 30
+BIG = MachineLimits(files=20_000, memory_bytes=24 * GIB, cores=2)
+
+WITH_FEW_FILES = (
+    "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (512, 1024)); "
+    "from garrison.cli.main import run; run()"
+)
+
+
+@pytest.mark.parametrize(
+    ("limits", "wanted", "expected", "problem"),
+    [
+        (BIG, 0, 18_757, ""),
+        (BIG, 5_000, 5_000, ""),
+        (BIG, 18_757, 18_757, ""),
+        (BIG, 100_000, 18_757, "open files allows only 18757 agents: raise that limit"),
+        (MachineLimits(files=1024, memory_bytes=0, cores=1), 0, 730, ""),
+        (
+            MachineLimits(files=1 << 20, memory_bytes=2 * GIB, cores=1),
+            200_000,
+            134_217,
+            "only 134217 agents: add memory",
+        ),
+    ],
+)
+def test_open_files_and_memory_limit_the_agents(
+    limits: MachineLimits, wanted: int, expected: int, problem: str
+) -> None:
+    plan = plan_node(limits, InternalOptions(garrison_max_agents=wanted))
+    assert plan.max_agents == expected
+    assert problem in plan.problem and bool(problem) == bool(plan.problem)
+
+
+def test_the_systemd_unit_grants_open_files_for_100000_agents() -> None:
+    unit = (Path(__file__).parents[2] / "deploy/systemd/garrison-manager.service").read_text()
+    files = int(unit.partition("\nLimitNOFILE=")[2].split()[0])
+    assert (
+        plan_node(MachineLimits(files=files, memory_bytes=0, cores=1), InternalOptions()).max_agents
+        >= 100_000
+    )
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        (InternalOptions(), 2),
+        (InternalOptions(garrison_analyzers=0), 0),
+        (InternalOptions(garrison_analyzers=3), 3),
+        (InternalOptions(garrison_analyzers=3, garrison_shared_detection=0), 3),
+    ],
+)
+def test_the_option_or_the_cores_limit_the_threads(options: InternalOptions, expected: int) -> None:
+    assert plan_node(BIG, options).max_threads == expected
+
+
+def test_read_limits_returns_plausible_open_file_core_and_memory_limits() -> None:
+    limits = read_machine_limits()
+    assert limits.files >= 256 and limits.cores >= 1 and limits.memory_bytes > 1 << 28
+
+
+def test_log_status_and_doctor_name_too_few_open_files_and_a_retired_option_stops_no_node(
+    tmp_path: Path,
+) -> None:
+    options = {"garrison.max_agents": 5_000, "garrison.acceptors": 8}
+    with cluster(tmp_path, start=False, options=options) as nodes:
+        nodes["m1"].program = (sys.executable, "-c", WITH_FEW_FILES)
+        nodes.start()
+        assert nodes.ask("m1", "status")["most_agents"] == 730
+        shown = [nodes.garrison("m1", "cluster", command).stdout for command in ("status", "doctor")]
+        log = nodes["m1"].log()
+    for text in (log, *shown):
+        words = " ".join(text.split())
+        assert "allows only 730 agents" in words and "LimitNOFILE, ulimit -n" in words, text
+    assert "garrison.acceptors has no effect" in log
