@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import AsyncIterator
-from contextlib import ExitStack, asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 
 import pytest
 
-from garrison.ingest import intake, read_poller
-from garrison.ingest.read_poller import ReadPoller
+from garrison.analysis.native import Arrivals, Channel, Reader
+from garrison.ingest.protocol.agent_key import AgentKey
+from garrison.ingest.protocol.message_reader import bind_channel
+from garrison.ingest.read_poller import ReadPoller, Round
 from garrison.wire import control
 from tests.ingest.lab import WEB, Node, running, scene
+from tests.ingest.protocol.test_session import Wire
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
@@ -23,48 +26,89 @@ class Pair:
 
     def __init__(self, poller: ReadPoller[Pair], stack: ExitStack) -> None:
         self.sender, self._receiver = map(stack.enter_context, socket.socketpair())
-        self._poller, self.is_closed = poller, False
         self._receiver.setblocking(False)
-        poller.add(self._receiver.fileno(), self)
+        self.channel = Channel()
+        bind_channel(self.channel, WEB)
+        self.channel.set_opener(AgentKey(WEB.entry).opener)
+        poller.add(self._receiver.fileno(), self.channel, self)
 
-    def close(self) -> None:
-        self._poller.remove(self._receiver.fileno())
-        self.is_closed = True
+    def send(self, *messages: bytes) -> None:
+        self.sender.sendall(b"".join(map(Wire(), messages)))
 
 
-def test_flooding_sockets_share_a_poll_with_a_quiet_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(read_poller, "MAX_POLLED_BYTES", 40_000)
+@contextmanager
+def open_pairs(
+    count: int, on_ready: Callable[[], None] = lambda: None, threads: int = 0
+) -> Iterator[tuple[ReadPoller[Pair], list[Pair]]]:
+    poller: ReadPoller[Pair] = ReadPoller(Reader((10**6, 10**9), threads), on_ready)
+    with ExitStack() as stack:
+        stack.callback(poller.close)
+        yield poller, [Pair(poller, stack) for _ in range(count)]
 
+
+def read_texts(poller: ReadPoller[Pair]) -> tuple[Round, list[bytes]]:
+    events = Arrivals()
+    result = poller.read(0.0, 0.0, events)
+    assert result is not None
+    return result, [event.message for event in events.to_list()]
+
+
+@pytest.mark.parametrize("threads", [0, 3])
+def test_flooding_sockets_delay_a_quiet_one_only_by_one_turn_of_each(threads: int) -> None:
     async def play() -> None:
-        reads: list[tuple[Pair, bytes]] = []
-        poller: ReadPoller[Pair] = ReadPoller(reads.extend)
-        with ExitStack() as stack:
-            stack.callback(poller.close)
-            *floods, quiet = [Pair(poller, stack) for _ in range(4)]
-            for flood in floods:
-                flood.sender.sendall(bytes(50_000))
-            quiet.sender.sendall(b"last words")
+        with open_pairs(21, threads=threads) as (poller, (*floods, quiet)):
+            for number, flood in enumerate(floods):
+                flood.send(*[b"1:a:%d" % number] * 100)
+            quiet.send(b"1:a:last words")
             quiet.sender.close()
-            assert poller.poll() and [len(data) for _, data in reads] == [10_000] * 3 + [10]
-            assert poller.poll() and quiet.is_closed and not any(flood.is_closed for flood in floods)
+            first, texts = read_texts(poller)
+            assert first.has_more and not first.stopped
+            assert texts == [b"%d" % number for number in range(11) for _ in range(100)]
+            for flood in floods[:11]:
+                flood.send(*[b"1:a:more"] * 100)
+            _, texts = read_texts(poller)
+            assert len(texts) == 901 and texts[-1] == b"last words" and b"more" not in texts
+            ended = [pair for _ in range(2) for pair in poller.find_connections(read_texts(poller)[0].ended)]
+            assert set(ended) == {quiet}
 
     scene(play())
 
 
-def test_data_that_arrives_at_a_muted_poller_is_read_when_it_is_unmuted() -> None:
+def test_a_round_of_compressible_lines_is_bounded_by_their_opened_size() -> None:
     async def play() -> None:
-        reads: list[tuple[Pair, bytes]] = []
-        poller: ReadPoller[Pair] = ReadPoller(reads.extend)
-        with ExitStack() as stack:
-            stack.callback(poller.close)
-            pair = Pair(poller, stack)
+        with open_pairs(40) as (poller, pairs):
+            for pair in pairs:
+                pair.send(*[b"1:a:" + b"x" * 60_000] * 10)
+            result, texts = read_texts(poller)
+            assert sum(map(len, texts)) < 5 << 20 and poller.find_connections(result.stopped) == pairs
+            assert len(texts) + sum(len(pair.channel.list_envelopes()) for pair in pairs) == 400
+
+    scene(play())
+
+
+def test_a_channel_stops_before_a_message_that_needs_its_session() -> None:
+    async def play() -> None:
+        with open_pairs(2) as (poller, (plain, talking)):
+            plain.send(b"1:a:one")
+            talking.send(b"1:a:before", control.SHUTDOWN, b"1:a:behind")
+            result, texts = read_texts(poller)
+            assert texts == [b"one", b"before"] and poller.find_connections(result.stopped) == [talking]
+            assert len(talking.channel.list_envelopes()) == 2
+
+    scene(play())
+
+
+def test_data_that_arrives_at_a_muted_poller_is_announced_when_it_is_unmuted() -> None:
+    async def play() -> None:
+        texts: list[bytes] = []
+        with open_pairs(1, lambda: texts.extend(read_texts(poller)[1])) as (poller, (pair,)):
             poller.set_muted(True)
-            pair.sender.sendall(b"early")
+            pair.send(b"1:a:early")
             for _ in range(5):
                 await asyncio.sleep(0)
-            assert reads == []
+            assert texts == []
             poller.set_muted(False)
-            await until(lambda: reads == [(pair, b"early")])
+            await until(lambda: texts == [b"early"])
 
     scene(play())
 
@@ -106,10 +150,9 @@ def test_an_agent_that_reconnects_between_two_polls_needs_no_check_of_its_old_co
     scene(play())
 
 
-def test_a_busy_batch_mutes_the_poller_until_a_quiet_one(
+def test_frequent_data_mutes_the_poller_until_a_round_finds_none(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(intake, "MIN_BUSY_READS", 1)
     states: list[bool] = []
     set_muted = ReadPoller.set_muted
     monkeypatch.setattr(
@@ -120,35 +163,12 @@ def test_a_busy_batch_mutes_the_poller_until_a_quiet_one(
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
             assert await agent.hello() == control.ACK
+            agent.send(b"1:a:first")
+            await until(lambda: node.events)
             for count in (1, 2):
+                node.server.driver.intake._woken_at = float("inf")  # as if data had come a moment ago
                 agent.send(b"1:a:event")
                 await until(lambda count=count: states == [True, False] * count)
-            assert len(node.events) == 2
-
-    scene(play())
-
-
-@pytest.mark.parametrize(
-    ("high_load", "batch_s"), [(-1.0, intake.LOADED_BATCH_S), (1e9, intake.READ_BATCH_S)]
-)
-def test_a_batch_whose_work_fills_its_time_is_followed_by_a_longer_one(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, high_load: float, batch_s: float
-) -> None:
-    monkeypatch.setattr(intake, "MIN_BUSY_READS", 1)
-    monkeypatch.setattr(intake, "HIGH_LOAD", high_load)
-    lengths_s: list[float] = []
-    begin_batch = intake.EventIntake._begin_batch
-    monkeypatch.setattr(
-        intake.EventIntake,
-        "_begin_batch",
-        lambda self, left_s: (lengths_s.append(self._batch_s), begin_batch(self, left_s)),
-    )
-
-    async def play() -> None:
-        async with running(Node(tmp_path)) as node:
-            agent = await StockAgent(WEB).connect(node.port)
-            assert await agent.hello() == control.ACK
-            agent.send(b"1:a:event")
-            await until(lambda: lengths_s == [intake.READ_BATCH_S, batch_s])
+            assert len(node.events) == 3
 
     scene(play())

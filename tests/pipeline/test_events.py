@@ -11,6 +11,7 @@ import pytest
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
+from garrison.analysis.event import Arrival
 from garrison.analysis.native import Arrivals
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from garrison.analysis.native import MAX_STEP_MESSAGES
 from garrison.core.limits.scheduler import MAX_EVENTS, FairScheduler
-from garrison.ingest.protocol.session import MAX_STEP_MESSAGES
 from garrison.registry.model import Agent
 from garrison.wire import control
 from garrison.wire.event_line import extract_agent_id
