@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from random import Random
 
 import pytest
@@ -13,6 +13,8 @@ from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from tests.analysis.lab import AT, Lab
 from tests.analysis.test_random_rules import LISTS, STATEFUL_DECODERS, make_arrivals, make_rules
+from tests.equivalence.scenario import compile_rules, draw_lines
+from tests.oracle.test_analysis import PROGRAMS, STREAMS, read_stream, spread_in_time, take_runs
 
 
 def judge(program: Program, arrivals: Sequence[Arrival], *, shares: bool, works_ahead: bool) -> list[object]:
@@ -51,8 +53,20 @@ def test_random_rules(shares: bool) -> None:
         require_same_results(lab.program, make_arrivals(dice, 60, has_late=seed % 2 == 1), shares=shares)
 
 
+@pytest.mark.parametrize("shares", [False, True])
+def test_attacks_against_all_layers_with_sigma_correlations(shares: bool) -> None:
+    arrivals = [line.to_arrival(AT + line.at) for seed in range(2) for line in draw_lines(seed)]
+    require_same_results(compile_rules(has_stock_rules=False), arrivals, shares=shares)
+
+
+@pytest.mark.parametrize("read", STREAMS)
+def test_recorded_events_beside_the_stock_rules(read: Callable[[], list[Arrival]]) -> None:
+    arrivals = spread_in_time(take_runs(read_stream(read), Random(1)))
+    require_same_results(PROGRAMS["both"](), arrivals, shares=True)
+
+
 def test_a_batch_that_was_drafted_with_another_ruleset_gets_the_verdicts_of_the_new_one() -> None:
-    rule = '<rule id="100" level="{}"><match>hello</match><description>x</description></rule>'
+    rule = '<rule id="900" level="{}"><if_sid>200</if_sid><match>hello</match><description>x</description></rule>'
     old, new = (Lab(rule.format(level), is_log_test=False).analyzer for level in (3, 9))
     batch = Arrivals([Arrival("1", b"x", b"Dec 10 10:00:00 h other: hello", AT)])
     old.core.work_ahead(batch)

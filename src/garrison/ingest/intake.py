@@ -222,7 +222,8 @@ class EventIntake:
         if self.receipts is not None:
             self.receipts.append_to_journal(peer, envelopes, at)
             self._pause_agents_if_journal_full()
-        self._host.perform_effects(peer, peer.session.receive_envelopes(envelopes, now, at))
+        must_wait = self._scheduler.is_budget_exhausted
+        self._host.perform_effects(peer, peer.session.receive_envelopes(envelopes, now, at, defer=must_wait))
         self.flush_events()
         self._schedule_backlog_processing()
 

@@ -187,8 +187,13 @@ class ChannelSession:
         self.channel.begin_step()
         return [] if self.closed or self.is_waiting else self._process_backlog_batch(now, received_at)
 
-    def receive_envelopes(self, envelopes: list[bytes], now: float, received_at: float) -> list[Effect]:
-        """Process received frames or datagrams and return the effects."""
+    def receive_envelopes(
+        self, envelopes: list[bytes], now: float, received_at: float, *, defer: bool = False
+    ) -> list[Effect]:
+        """Process received frames or datagrams and return the effects.
+
+        With `defer`, only queue them and return `MoreWaiting`.
+        """
         if self.closed or not (envelopes or (self.channel.is_broken and not self.has_backlog)):
             return []
         if self.awaits_challenge_reply:
@@ -196,7 +201,7 @@ class ChannelSession:
         if self.is_waiting:
             return self._buffer_envelopes(envelopes)
         self.channel.add_envelopes(envelopes)
-        return self._process_backlog_batch(now, received_at)
+        return [MoreWaiting()] if defer and envelopes else self._process_backlog_batch(now, received_at)
 
     def _buffer_envelopes(self, envelopes: list[bytes]) -> list[Effect]:
         """Buffer messages while the session waits for a handshake step.
