@@ -51,6 +51,9 @@ def parse_json(text: bytes, make_object: Callable[[list[tuple[str, Any]]], Any])
     All numbers are floats. Raises `ValueError(reason, position)`.
     """
 
+def release_free_memory() -> None:
+    """Return the core's free pages to the system."""
+
 def is_sigma_regex(pattern: str) -> bool:
     """Return True if a Sigma rule may use this expression: it has the syntax of RE2, and is not too large."""
 
@@ -135,6 +138,10 @@ class Channel:
     def note_opened(self, counters: tuple[int, int], is_aes: bool, size_bytes: int, now: float) -> None:
         """Count a message that the session has opened."""
 
+    def note_keepalive(self, message: bytes | None) -> None:
+        """Only count the repeats of this keepalive from now on. With None, each keepalive needs the session."""
+
+    def take_keepalive_repeats(self) -> int: ...
     def take_last_number(self) -> int | None:
         """Return the number that the next receipt confirms; None if no numbered event came since the last call."""
 
@@ -171,7 +178,7 @@ class Reader:
     def remove(self, descriptor: int) -> None: ...
     def read(
         self, ready: Sequence[tuple[int, int]], now: float, at: float, arrivals: Arrivals
-    ) -> tuple[bytes, int, bool, list[int], list[int], list[int]]:
+    ) -> tuple[bytes, int, bool, list[list[int]]]:
         """Read the first sockets of a poll without the GIL. Return the members of `Round` in `intake/reader.rs`."""
 
 @final
@@ -348,11 +355,13 @@ class RecordWriter:
         list[tuple[int, int, int, int, bytes]],
         list[int],
         list[float],
-        list[int],
         list[list[tuple[Verdict, bytes]]],
         list[tuple[bytes, bytes, str]],
     ]:
         """Return the members of `Records`. A failure has the event's location, its log, and the fault."""
+
+    def forget_agent(self, agent_id: bytes) -> None:
+        """Ask the source again for the address and the labels of this agent."""
 
     def format_alert(self, verdict: Verdict, alert_id: str) -> bytes: ...
 

@@ -13,10 +13,10 @@ from garrison.core.tally import DELAY_BUCKETS_S, AlertCounts, AlertTally, median
 
 def test_the_latency_of_an_alert_is_recorded_when_it_is_written() -> None:
     tally = AlertTally()
-    tally.record_accepted_alert(5, 100.0)
-    tally.record_accepted_alert(12, 100.1)
+    tally.record_accepted_alerts([5], [100.0])
+    tally.record_accepted_alerts([12], [100.1])
     taken = tally.pop_unwritten_event_times()
-    tally.record_accepted_alert(5, 100.2)
+    tally.record_accepted_alerts([5], [100.2])
     tally.restore_unwritten_event_times(taken)
     assert tally.counts().levels[5] == 2 and sum(tally.counts().waits) == 0
     tally.record_alert_write_delays(tally.pop_unwritten_event_times(), 100.6)
@@ -27,7 +27,7 @@ def test_the_latency_of_an_alert_is_recorded_when_it_is_written() -> None:
 
 def test_alert_latency_is_zero_if_the_clock_jumps_backward() -> None:
     tally = AlertTally()
-    tally.record_accepted_alert(3, 100.0)
+    tally.record_accepted_alerts([3], [100.0])
     tally.record_alert_write_delays(tally.pop_unwritten_event_times(), 40.0)
     assert tally.counts().waits[0] == 1 and tally.counts().waited_s == 0
 
@@ -38,7 +38,7 @@ def test_estimated_median_latency_is_in_the_same_histogram_bucket_as_the_exact_m
 ) -> None:
     tally = AlertTally()
     for wait_s in waits_s:
-        tally.record_accepted_alert(3, 0.0)
+        tally.record_accepted_alerts([3], [0.0])
         tally.record_alert_write_delays(tally.pop_unwritten_event_times(), wait_s)
     found, exact = median_delay_s(tally.counts().waits), statistics.median_low(waits_s)
     high = next(bound for bound in DELAY_BUCKETS_S if exact <= bound)

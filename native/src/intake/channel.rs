@@ -6,7 +6,8 @@
 //! * One step takes a bounded number of messages and bytes, so that one agent cannot hold up the others.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 
@@ -22,6 +23,8 @@ pub const MAX_STEP_BYTES: usize = 256 << 10;
 /// An empty backlog keeps the memory for this many envelopes.
 const MAX_KEPT_PLACES: usize = 8;
 
+static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+
 /// A number of messages or events, and their size.
 #[derive(Clone, Copy, Default)]
 pub struct Amount {
@@ -36,7 +39,7 @@ pub struct Channel {
     pub sender: Sender,
     /// The agent's key, while its events need no decision of the session.
     pub opener: Option<Arc<Opener>>,
-    pub verifies_counters: bool,
+    verifies_counters: bool,
     /// The counters, the cipher and the monotonic time of the last opened message.
     pub counters: Option<(u64, u64)>,
     pub is_blowfish: bool,
@@ -45,6 +48,9 @@ pub struct Channel {
     pub event_count: u64,
     /// The number that the next receipt confirms.
     pub last_number: Option<u64>,
+    /// The hash of the last keepalive that the session has read, and its repeats since the session last asked.
+    keepalive_hash: Option<u64>,
+    pub keepalive_repeats: usize,
     /// The messages of the present step.
     pub step: Amount,
     /// The events that the agent's budget has not paid for yet.
@@ -52,6 +58,10 @@ pub struct Channel {
 }
 
 impl Channel {
+    pub fn new(verifies_counters: bool) -> Self {
+        Self { verifies_counters, ..Self::default() }
+    }
+
     pub fn has_step_left(&self) -> bool {
         self.step.count < MAX_STEP_MESSAGES && self.step.bytes < MAX_STEP_BYTES
     }
@@ -83,8 +93,13 @@ impl Channel {
         if self.verifies_counters && Some(opened.counters) <= self.counters {
             return None;
         }
-        // A control message begins with `#!-`, so it is no event.
         let (size_bytes, before) = (sealed.len().max(opened.message.len()), arrivals.len());
+        if opened.message.starts_with(b"#!-") {
+            self.keepalive_hash.filter(|&hash| hash == HASHER.hash_one(&opened.message[..]))?;
+            self.keepalive_repeats += 1;
+            self.note_opened(opened.counters, opened.is_aes, size_bytes, now);
+            return Some(());
+        }
         let reading = self.sender.read_message(opened.message.into(), sealed.len(), at, arrivals);
         if reading.problem.is_some() {
             arrivals.truncate(before);
@@ -107,6 +122,11 @@ impl Channel {
         let reading = self.sender.read_message(message, sealed_bytes, at, arrivals);
         self.note_reading(&reading, arrivals.len() - before);
         reading.problem
+    }
+
+    /// Only count this keepalive from now on. Agents repeat the same one for days.
+    pub fn note_keepalive(&mut self, message: Option<&[u8]>) {
+        self.keepalive_hash = message.map(|message| HASHER.hash_one(message));
     }
 
     pub fn note_opened(&mut self, counters: (u64, u64), is_aes: bool, size_bytes: usize, now: f64) {

@@ -5,7 +5,7 @@
 //!               └▶ the records of the write-ahead log
 //! ```
 //!
-//! The core takes only the ordinary way: valid events of an agent whose connection is bound. A channel stops before
+//! The core takes only the ordinary way: the valid events and repeated keepalives of a bound agent. A channel stops before
 //! any other envelope, and Python's session decides about it. Source: docs/protocol/agent-channel.md.
 
 pub mod channel;

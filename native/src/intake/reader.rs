@@ -40,6 +40,8 @@ pub struct Round {
     pub senders: Vec<Descriptor>,
     /// Those of them that need Python: for an envelope, a receipt, or their budget.
     pub stopped: Vec<Descriptor>,
+    /// Those that have repeated their keepalive, which can wait a moment for its answer.
+    pub alive: Vec<Descriptor>,
     /// The connections that have ended or failed.
     pub ended: Vec<Descriptor>,
 }
@@ -63,8 +65,11 @@ impl Reader {
         let frame_count = self.read_frames(ready, at, &mut round);
         let channels: Vec<&SharedChannel> = round.senders.iter().map(|sender| &self.channels[sender]).collect();
         round.arrivals = open_in_threads(&channels, (frame_count / FRAMES_PER_THREAD).min(self.max_threads), now, at);
-        let senders = round.senders.iter().zip(channels);
-        round.stopped = senders.filter(|(_, channel)| self.needs_python(&lock(channel))).map(|(&one, _)| one).collect();
+        for (&sender, channel) in round.senders.iter().zip(channels) {
+            let channel = lock(channel);
+            round.stopped.extend(self.needs_python(&channel).then_some(sender));
+            round.alive.extend((channel.keepalive_repeats > 0).then_some(sender));
+        }
         round
     }
 
@@ -100,6 +105,7 @@ impl Reader {
     fn needs_python(&self, channel: &Channel) -> bool {
         !channel.backlog.is_empty()
             || channel.frames.is_broken
+            || channel.keepalive_repeats > 1
             || channel.last_number.is_some()
             || channel.unbilled.count >= self.max_unbilled.count
             || channel.unbilled.bytes >= self.max_unbilled.bytes

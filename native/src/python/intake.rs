@@ -127,7 +127,7 @@ impl Channel {
     #[new]
     #[pyo3(signature = (*, verifies_counters = false))]
     fn new(verifies_counters: bool) -> Self {
-        Self(Mutex::new(channel::Channel { verifies_counters, ..Default::default() }).into())
+        Self(Mutex::new(channel::Channel::new(verifies_counters)).into())
     }
 
     fn bind(&self, agent_id: String, origin: Text) {
@@ -244,6 +244,14 @@ impl Channel {
         lock(&self.0).event_count
     }
 
+    fn note_keepalive(&self, message: Option<&[u8]>) {
+        lock(&self.0).note_keepalive(message);
+    }
+
+    fn take_keepalive_repeats(&self) -> usize {
+        std::mem::take(&mut lock(&self.0).keepalive_repeats)
+    }
+
     fn take_last_number(&self) -> Option<u64> {
         lock(&self.0).last_number.take()
     }
@@ -254,7 +262,7 @@ impl Channel {
     }
 }
 
-type RoundRow<'py> = (Bound<'py, PyBytes>, usize, bool, Vec<Descriptor>, Vec<Descriptor>, Vec<Descriptor>);
+type RoundRow<'py> = (Bound<'py, PyBytes>, usize, bool, [Vec<Descriptor>; 4]);
 
 #[pyclass(module = "garrison_core")]
 pub struct Reader(reader::Reader);
@@ -285,7 +293,12 @@ impl Reader {
         let ready: Vec<Descriptor> = ready.into_iter().map(|(descriptor, _)| descriptor).collect();
         let round = py.detach(|| run(|| self.0.read(&ready, now, at)))?;
         arrivals.add(round.arrivals);
-        Ok((PyBytes::new(py, &round.records.0), round.turns, round.has_more, round.senders, round.stopped, round.ended))
+        Ok((
+            PyBytes::new(py, &round.records.0),
+            round.turns,
+            round.has_more,
+            [round.senders, round.stopped, round.alive, round.ended],
+        ))
     }
 }
 

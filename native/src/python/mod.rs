@@ -32,6 +32,11 @@ fn run<T>(work: impl FnOnce() -> T) -> PyResult<T> {
     crate::failure::catch(work).map_err(CoreFault::new_err)
 }
 
+#[pyfunction]
+fn release_free_memory() {
+    mimalloc::collect(true);
+}
+
 #[pymodule]
 fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     crate::failure::keep_panic_messages();
@@ -56,6 +61,7 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<records::RecordWriter>()?;
     module.add_class::<session::Session>()?;
     module.add_class::<session::Loader>()?;
+    module.add_function(wrap_pyfunction!(release_free_memory, module)?)?;
     intake::add_to(module)?;
     sigma::add_to(module)?;
     patterns::add_to(module)

@@ -121,7 +121,7 @@ impl RecordWriter {
         &mut self,
         py: Python<'py>,
         verdicts: &Verdicts,
-        offset: u128,
+        offset: u64,
         can_respond: Option<Object<'py>>,
     ) -> PyResult<Object<'py>> {
         if self.can_respond.as_ref().map(Py::as_ptr) != can_respond.as_ref().map(Bound::as_ptr) {
@@ -130,6 +130,10 @@ impl RecordWriter {
         }
         let host = PythonHost { source: self.source.bind(py), can_respond: can_respond.as_ref() };
         run(|| write_batch(py, self.writer.write(&host, &verdicts.outcomes, offset)))?
+    }
+
+    fn forget_agent(&mut self, agent_id: &[u8]) {
+        self.writer.forget_agent(agent_id);
     }
 
     fn format_alert(&mut self, verdict: Object, alert_id: &str) -> PyResult<Text> {
@@ -146,13 +150,12 @@ fn write_batch<'py>(py: Python<'py>, mut batch: Batch) -> PyResult<Object<'py>> 
         (record.first_ms, record.events, record.stand_in, record.body_checksum, PyBytes::new(py, &record.body))
     };
     let spool: Vec<_> = batch.spool.iter().map(write_record).collect();
-    let (levels, (times, sizes)): (Vec<_>, (Vec<_>, Vec<_>)) =
-        batch.alerts.iter().map(|alert| (alert.level, (alert.at, alert.size_bytes))).unzip();
+    let (levels, times): (Vec<_>, Vec<_>) = batch.alerts.iter().map(|alert| (alert.level, alert.at)).unzip();
     let events = batch.responders.chunk_by(|one, next| one.outcome == next.outcome);
     let responders = events.map(|layers| write_responders(py, layers)).collect::<PyResult<Vec<_>>>()?;
     let failures: Vec<_> =
         batch.failures.iter().map(|(event, fault)| (&event.location[..], &event.full_log[..], fault)).collect();
-    Ok((files, spool, levels, times, sizes, responders, failures).into_pyobject(py)?.into_any())
+    Ok((files, spool, levels, times, responders, failures).into_pyobject(py)?.into_any())
 }
 
 fn write_responders<'py>(py: Python<'py>, layers: &[Responder]) -> PyResult<Vec<(Object<'py>, Bound<'py, PyBytes>)>> {

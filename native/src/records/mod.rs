@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! outcomes ─▶ Writer ─▶ Batch: one text for each file, and the spool's records
-//!               └ asks the Host: agents once in a batch, rules once, times once in a second
+//!               └ asks the Host: agents until they change, rules once, times once in a second
 //! ```
 //!
 //! Invariant: a batch holds only whole records. A fault takes back what its event has written.
@@ -25,6 +25,7 @@ use bytes::Bytes;
 
 use crate::event::{Event, Foreign};
 use crate::failure::catch;
+use crate::text::detach;
 use crate::verdict::{Outcome, RuleInfo, Verdict};
 use alert_json::{Form, JsonEncoder};
 use layout::Layout;
@@ -33,6 +34,9 @@ use spool::{Spool, SpoolBatch, SyscheckFields};
 
 /// A full cache of rules is emptied, so that those of earlier rulesets do not stay.
 const MAX_CACHED_RULES: usize = 20_000;
+
+/// Local programs may name any agent, so this cache is bounded too.
+const MAX_CACHED_AGENTS: usize = 200_000;
 
 /// The error names a fault of the host or of the core.
 pub type Fallible<T> = Result<T, String>;
@@ -84,11 +88,9 @@ pub struct Responder<'a> {
     pub line: Vec<u8>,
 }
 
-/// `size_bytes` is the alert's size in the file that gives the offsets.
 pub struct WrittenAlert {
     pub level: i64,
     pub at: f64,
-    pub size_bytes: usize,
 }
 
 #[derive(Default)]
@@ -116,7 +118,7 @@ pub struct Batch<'a> {
     /// The events that lack records, each with its fault.
     pub failures: Vec<(&'a Event, String)>,
     /// The offset of the next alert.
-    offset: u128,
+    offset: u64,
 }
 
 impl Batch<'_> {
@@ -143,7 +145,6 @@ struct Agent {
 /// Remembers the host's answers.
 #[derive(Default)]
 struct Answers {
-    /// Holds for one batch, which also bounds it.
     agents: HashMap<Bytes, Agent>,
     /// The key is the rule's address, which the value keeps in use.
     rules: HashMap<usize, RuleParts>,
@@ -152,7 +153,13 @@ struct Answers {
 
 impl Answers {
     fn find_agent<'a>(agents: &'a mut HashMap<Bytes, Agent>, host: &dyn Host, id: &Bytes) -> Fallible<&'a Agent> {
-        find_or_make(agents, id.clone(), || {
+        if agents.contains_key(id) {
+            return Ok(&agents[id]);
+        }
+        if agents.len() >= MAX_CACHED_AGENTS {
+            agents.clear();
+        }
+        find_or_make(agents, detach(id), || {
             let (address, labels) = host.describe_agent(id)?;
             let labels_json = labels.as_ref().map(alert_json::encode_labels);
             Ok(Agent { address, labels_json, label_lines: lines::format_labels(&labels.unwrap_or_default()) })
@@ -226,8 +233,13 @@ impl Writer {
         self.answers.rules.values_mut().for_each(|parts| parts.can_respond = None);
     }
 
+    /// Ask the host again for the address and the labels of an agent.
+    pub fn forget_agent(&mut self, id: &[u8]) {
+        self.answers.agents.remove(id);
+    }
+
     /// Return the records of the outcomes. The first alert will stand at `offset` in alerts.log, or else in alerts.json.
-    pub fn write<'a>(&mut self, host: &dyn Host, outcomes: &'a [Outcome], offset: u128) -> Batch<'a> {
+    pub fn write<'a>(&mut self, host: &dyn Host, outcomes: &'a [Outcome], offset: u64) -> Batch<'a> {
         let (mut batch, mut spool) = (Batch { offset, ..Batch::default() }, Spool::default());
         for (place, outcome) in outcomes.iter().enumerate() {
             let event_id = outcome.arrival.as_ref().map_or(&[][..], |arrival| &arrival.id);
@@ -240,7 +252,6 @@ impl Writer {
                 batch.failures.push((&outcome.verdict.event, fault));
             }
         }
-        self.answers.agents.clear();
         Batch { spool: spool.finish(), ..batch }
     }
 
@@ -248,7 +259,6 @@ impl Writer {
     pub fn format_alert(&mut self, host: &dyn Host, verdict: &Verdict, id: &[u8]) -> Fallible<Vec<u8>> {
         let mut line = Vec::new();
         let result = self.json.write(&mut line, host, &mut self.answers, verdict, id, Form::Unwritten);
-        self.answers.agents.clear();
         result.map(|()| line)
     }
 
@@ -267,8 +277,8 @@ impl Writer {
         }
         if let Some(rule) = verdict.rule.as_ref().filter(|rule| verdict.is_alert && rule.level > 0) {
             let size_bytes = self.add_alert(host, &mut batch.files, verdict, rule, id, event_id)?;
-            batch.alerts.push(WrittenAlert { level: rule.level, at: verdict.event.at, size_bytes });
-            batch.offset += size_bytes as u128;
+            batch.alerts.push(WrittenAlert { level: rule.level, at: verdict.event.at });
+            batch.offset += size_bytes as u64;
         }
         if self.can_respond(host, verdict)? {
             let mut line = batch.files.alerts_json[start..].to_vec();
@@ -344,11 +354,10 @@ impl Writer {
     }
 }
 
-/// The offset is wide because that of an analyzer process begins with a long marker.
 #[derive(Clone, Copy)]
 struct AlertId {
     second: i64,
-    offset: u128,
+    offset: u64,
 }
 
 impl AlertId {

@@ -1,7 +1,7 @@
 """Buffers a node's alert and archive records in memory and writes them to their files in order, without losing an
 accepted record.
 
-    AlertSink.write ──▶ one OutputStreamWriter per output ──flush within 20 ms──▶ files ──sync each second──▶ disk
+    AlertSink.write ──▶ one OutputStreamWriter per output ──flush at once──▶ files ──sync each second──▶ disk
 
 `write` formats and counts a record, and never blocks. Its caller awaits `wait_for_room` between batches. While the disk
 is full or slow, records stay in memory up to a limit; then `wait_for_room` waits, and `is_healthy` tells the node to
@@ -38,6 +38,7 @@ from garrison.core.clock import Clock
 from garrison.core.errors import StoreError
 from garrison.core.tally import AlertCounts, AlertTally
 from garrison.core.tasks import Stop, Wakeup, run_periodically, sleep_or_stop
+from garrison.core.worker import Worker
 
 log = logging.getLogger(__name__)
 
@@ -66,7 +67,7 @@ class OutputBuffers:
         clock: Clock,
         zone: tzinfo | None,
         disk: Disk,
-        offload: Offload,
+        offload: Offload | None,
         unwritten_path: Path | None,
     ) -> None:
         self._logs = logs_folder
@@ -74,7 +75,9 @@ class OutputBuffers:
         self._clock = clock
         self._zone = zone
         self._disk = disk
-        self._offload = offload
+        self._writer = Worker("alerts")
+        self._offload: Offload = offload or asyncio.to_thread
+        self._offload_flush: Offload = offload or self._writer.run
         self._stores = {
             stream: OutputStreamWriter(
                 logs_folder,
@@ -228,6 +231,7 @@ class OutputBuffers:
             for task in hung:
                 task.cancel()
         await self._shut_down(is_write_hung=bool(hung))
+        self._writer.close()
 
     async def _flush_loop(self, stop: Stop) -> None:
         flushed_at = -math.inf
@@ -249,7 +253,7 @@ class OutputBuffers:
             for store in self._stores.values():
                 store.stage_for_flush()
             flushed_alerts = self._tally.pop_unwritten_event_times()
-            failure = await self._offload(self._flush_all_output_writers)
+            failure = await self._offload_flush(self._flush_all_output_writers)
             if failure is None:
                 self.written(analyzed_count)
                 self._tally.record_alert_write_delays(flushed_alerts, self._clock.now().timestamp())

@@ -78,15 +78,13 @@ class Context:
 
 
 class Records(NamedTuple):
-    """The records of a batch. `levels`, `times` and `sizes` have one entry for each alert."""
+    """The records of a batch. `levels` and `times` have one entry for each alert."""
 
     files: dict[OutputStream, bytes]
     """The text for each file, which may be empty. That of alerts.json is there even if the file is disabled."""
     spool: list[SpoolBatch]
     levels: list[int]
     times: list[float]
-    sizes: list[int]
-    """The size of each alert in the file that gives the offsets."""
     responders: list[list[tuple[Verdict, bytes]]]
     """The verdicts whose rule can trigger a response, with their alert lines. Each list has the layers of one event."""
     failures: int
@@ -101,7 +99,7 @@ class RecordSource:
         self._zone = zone
 
     def describe_agent(self, agent_id: bytes) -> tuple[bytes | None, list[tuple[bytes, bytes]] | None]:
-        """Return an agent's address and its labels. The core asks once in a batch."""
+        """Return an agent's address and its labels. The core asks again only after `forget_agent`."""
         identity = agent_id.decode("utf-8", "surrogateescape")
         address, labels = self._context.agent_ip(identity), self._context.labels(identity)
         return (
@@ -157,16 +155,16 @@ class RecordFormatter:
 
         `can_respond` selects the `responders`. It is asked once for each rule, until another object takes its place.
         """
-        files, spool, levels, times, sizes, responders, failures = self._writer.write(
-            verdicts, offset, can_respond
-        )
+        files, spool, levels, times, responders, failures = self._writer.write(verdicts, offset, can_respond)
         for location, full_log, fault in failures:
             shown = printable(fault, 500), printable(location), printable(full_log, MAX_REPORTED_BYTES)
             log.error("The records of an event could not be formatted: %s. Please report it: %s: %s", *shown)
         texts = dict(zip(_STREAMS, files, strict=True))
-        return Records(
-            texts, list(map(SpoolBatch._make, spool)), levels, times, sizes, responders, len(failures)
-        )
+        return Records(texts, list(map(SpoolBatch._make, spool)), levels, times, responders, len(failures))
+
+    def forget_agent(self, agent_id: str) -> None:
+        """Look up the agent's address and labels again for its next alert, because they have changed."""
+        self._writer.forget_agent(encode_log_text(agent_id))
 
     def format_alert(self, verdict: Verdict, alert_id: str) -> bytes:
         """Return the JSON line of any verdict; `alert_id` is `SECONDS.OFFSET`. A rule level of 0 is omitted."""

@@ -4,7 +4,6 @@ writes them to disk.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from datetime import tzinfo
 from pathlib import Path
@@ -39,7 +38,7 @@ class AlertSink(OutputBuffers):
         *,
         zone: tzinfo | None = None,
         disk: Disk | None = None,
-        offload: Offload = asyncio.to_thread,
+        offload: Offload | None = None,
         unwritten_path: Path | None = None,
     ) -> None:
         """Create the sink for the output files below `logs_folder`.
@@ -50,6 +49,7 @@ class AlertSink(OutputBuffers):
         """
         super().__init__(logs_folder, plan, clock, zone, disk or SystemDisk(), offload, unwritten_path)
         self._formatter = RecordFormatter(plan, context, zone)
+        self.forget_agent = self._formatter.forget_agent
         self._next_sequence = int(clock.now().timestamp() * 1e6) + 1
         self._offset_store = self._stores.get(ALERTS_TEXT) or self._stores.get(ALERTS_JSON)
 
@@ -75,8 +75,7 @@ class AlertSink(OutputBuffers):
         return self._offset_store.offset if self._offset_store else 0
 
     def _count_and_spool(self, records: Records) -> None:
-        for level, at in zip(records.levels, records.times, strict=True):
-            self._tally.record_accepted_alert(level, at)
+        self._tally.record_accepted_alerts(records.levels, records.times)
         for batch in records.spool:
             self._stores[EVENT_SPOOL].buffer_records(format_spool_record(batch, self._next_sequence))
             self._next_sequence += batch.events

@@ -7,6 +7,7 @@ cost a node 16 MB for good.
 from __future__ import annotations
 
 import ctypes
+import sys
 from contextlib import suppress
 
 MAX_HEAP_BLOCK_BYTES = 2 << 20
@@ -30,3 +31,7 @@ def release_free_memory() -> None:
     """Return the free pages between used blocks too. Call this after work that made many temporary blocks."""
     with suppress(AttributeError):
         ctypes.CDLL(None).malloc_trim(ctypes.c_size_t(0))
+    if (
+        core := sys.modules.get("garrison_core")
+    ) is not None:  # it has its own allocator, and an agent lacks it
+        core.release_free_memory()

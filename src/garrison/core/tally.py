@@ -1,7 +1,7 @@
 """Counts alerts since the start, by level and by the delay from the event to the written alert. Pure.
 
     tally = AlertTally()
-    tally.record_accepted_alert(5, event.at)
+    tally.record_accepted_alerts([5], [event.at])
     times = tally.pop_unwritten_event_times()
     tally.record_alert_write_delays(times, now)     # these alerts are written
 
@@ -11,8 +11,10 @@ The counts of several processes can be added.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import groupby
 
 MAX_LEVEL = 16
 RESPONSE_TIME_BUCKETS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
@@ -51,19 +53,18 @@ class AlertTally:
     """Counts the alerts of one process."""
 
     def __init__(self) -> None:
-        self._levels = [0] * (MAX_LEVEL + 1)
+        self._levels: Counter[int] = Counter()
         self._waits = [0] * (len(DELAY_BUCKETS_S) + 1)
         self._waited_s = 0.0
         self._unwritten: list[float] = []
 
-    def record_accepted_alert(self, level: int, event_time: float) -> None:
-        """Count a new alert under its level.
+    def record_accepted_alerts(self, levels: Sequence[int], event_times: Sequence[float]) -> None:
+        """Count new alerts under their levels.
 
-        Also store `event_time`, the Unix time at which its event arrived, to measure the delay until the alert is
-        written.
+        Also store the Unix times at which their events arrived, to measure the delay until the alerts are written.
         """
-        self._levels[min(level, MAX_LEVEL)] += 1
-        self._unwritten.append(event_time)
+        self._levels.update(levels)
+        self._unwritten += event_times
 
     def pop_unwritten_event_times(self) -> list[float]:
         """Remove and return the event arrival times of the alerts that are about to be written."""
@@ -76,14 +77,17 @@ class AlertTally:
 
     def record_alert_write_delays(self, event_times: Sequence[float], written_at: float) -> None:
         """Add the delay between each event's arrival and `written_at` to the alert delay histogram."""
-        for event_time in event_times:
-            wait_s = max(0.0, written_at - event_time)
-            self._waits[bisect_left(DELAY_BUCKETS_S, wait_s)] += 1
-            self._waited_s += wait_s
+        for event_time, same_times in groupby(event_times):  # the events of a round share their time
+            wait_s, count = max(0.0, written_at - event_time), len(list(same_times))
+            self._waits[bisect_left(DELAY_BUCKETS_S, wait_s)] += count
+            self._waited_s += wait_s * count
 
     def counts(self) -> AlertCounts:
         """Return a snapshot of the alert counters and the delay histogram."""
-        return AlertCounts(tuple(self._levels), tuple(self._waits), self._waited_s)
+        levels = [0] * (MAX_LEVEL + 1)
+        for level, count in self._levels.items():
+            levels[min(level, MAX_LEVEL)] += count
+        return AlertCounts(tuple(levels), tuple(self._waits), self._waited_s)
 
 
 def median_delay_s(bucket_counts: Sequence[int]) -> float | None:

@@ -41,8 +41,8 @@ ROUND_PAUSE_S = 0.005
 A killed node loses what agents without receipts have sent in that time.
 """
 
-CHECKPOINT_INTERVAL_S = 0.05
-"""The time between two checkpoints while rounds follow each other."""
+KEEPALIVE_INTERVAL_S, MAX_KEEPALIVES = 0.2, 100
+"""While rounds follow each other, repeated keepalives are answered together at this time or number, which saves CPU."""
 
 MAX_BATCH_SIZE = 512
 """The events of sessions are passed on at this number."""
@@ -115,7 +115,9 @@ class EventIntake:
         reader = Reader(budgets.max_unbilled, deps.max_threads)
         self.poller: ReadPoller[TcpPeer] = ReadPoller(reader, self._read_after_idle_time)
         self._round_timer: asyncio.TimerHandle | None = None
-        self._woken_at = self._checkpoint_due_at = float("-inf")
+        self._woken_at = self._answers_due_at = float("-inf")
+        self._alive: list[TcpPeer] = []
+        """Peers whose repeated keepalives wait for their answer."""
         self.receipts = (
             EventReceipts(deps.journal, deps.after_written, self._schedule_backlog_processing)
             if deps.journal
@@ -146,7 +148,7 @@ class EventIntake:
         if self._round_timer is not None:
             return  # the event loop saw the data before the poller was muted
         self._read_round()
-        self._schedule_backlog_processing()
+        self._answer_keepalives()
         if is_busy:
             self.poller.set_muted(True)
             self._round_timer = asyncio.get_running_loop().call_later(ROUND_PAUSE_S, self._read_by_timer)
@@ -161,9 +163,16 @@ class EventIntake:
                 self.poller.set_muted(False)
             else:
                 self._round_timer = loop.call_later(0 if has_more else ROUND_PAUSE_S, self._read_by_timer)
-        if has_more is None or loop.time() >= self._checkpoint_due_at:
-            self._checkpoint_due_at = loop.time() + CHECKPOINT_INTERVAL_S
-            self._schedule_backlog_processing()
+        if has_more is None or loop.time() >= self._answers_due_at or len(self._alive) >= MAX_KEEPALIVES:
+            self._answers_due_at = loop.time() + KEEPALIVE_INTERVAL_S
+            self._answer_keepalives()
+
+    def _answer_keepalives(self) -> None:
+        peers, self._alive = self._alive, []
+        with self._reports.batch():
+            for peer in peers:
+                if effects := peer.session.take_repeated_keepalives():
+                    self._host.perform_effects(peer, effects)
 
     def _read_round(self) -> bool | None:
         """Read the sockets, and pass on their events. Return True if data may be left, and None if there was none."""
@@ -177,7 +186,13 @@ class EventIntake:
             self.receipts.append_round(result.records, stopped, at)
         if stopped:
             self._serve_stopped_peers(stopped, now, at)
+        if result.alive:
+            self._alive += self.poller.find_connections(result.alive)
         self.flush_events(result.senders)
+        if stopped or len(self._scheduler):
+            self._schedule_backlog_processing()
+        else:
+            self.checkpoint()
         self._pause_agents_if_journal_full()
         for peer in ended:
             peer.close()
@@ -185,23 +200,19 @@ class EventIntake:
 
     def _serve_stopped_peers(self, peers: Iterable[TcpPeer], now: float, at: float) -> None:
         """Charge their budgets, and pass the messages that the core has left to their sessions."""
-        self._reports.is_batching = True
-        try:
+        with self._reports.batch():
             for peer in peers:
                 self._senders.add(peer)
                 self._charge_budget(peer, now)
                 session = peer.session
-                if not session.has_backlog:
-                    if session.channel.is_broken:
-                        self._take_turn(peer, now, at)
+                if not (session.has_backlog or session.channel.is_broken):
+                    if effects := session.take_repeated_keepalives():
+                        self._host.perform_effects(peer, effects)
                 elif self._scheduler.is_budget_exhausted or peer in self._slowed or _has_had_turn(session):
                     self.schedule_backlog(peer)
                     peer.pause()
                 else:
                     self._take_turn(peer, now, at)
-        finally:
-            self._reports.is_batching = False
-        self._reports.flush()
 
     def _take_turn(self, peer: Peer, now: float, at: float) -> None:
         try:

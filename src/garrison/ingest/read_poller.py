@@ -39,6 +39,8 @@ class Round(NamedTuple):
     senders: list[int]
     stopped: list[int]
     """The senders that need their session, a receipt, or a charge to their budget."""
+    alive: list[int]
+    """The senders whose repeated keepalive waits for its answer."""
     ended: list[int]
 
 
@@ -83,10 +85,10 @@ class ReadPoller(Generic[C]):
         ready = self._ready or (self._epoll.poll(0, MAX_POLLED_SOCKETS) if self._epoll is not None else [])
         if not ready:
             return None
-        records, turns, has_more, senders, stopped, ended = self._reader.read(ready, now, at, arrivals)
+        records, turns, has_more, lists = self._reader.read(ready, now, at, arrivals)
         self._ready = ready[turns:]
         has_more = has_more or is_rest or turns < len(ready) or turns == MAX_POLLED_SOCKETS
-        return Round(records, has_more, senders, stopped, ended)
+        return Round(records, has_more, *lists)
 
     def find_connections(self, descriptors: Iterable[int]) -> list[C]:
         """Return the connections of those sockets that are still read."""

@@ -5,6 +5,9 @@ Source: docs/protocol/agent-channel.md 4, 6.5.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from garrison.core.errors import GarrisonError
 from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import TaskSet
@@ -21,7 +24,7 @@ log = ProgramAdapter(__name__, "wazuh-remoted")
 class StatusReporter:
     """Acknowledges the keepalives of agents and records them in the agents' status.
 
-    While `is_batching`, acknowledgments and repeated keepalives wait for `flush`.
+    While `is_batching`, acknowledgments and repeated keepalives wait for the end of the `batch`.
     """
 
     def __init__(
@@ -83,8 +86,14 @@ class StatusReporter:
             peer.transfer = bundle
             self._task_set.start(self.pushes.push_bundle(peer, agent.id, bundle), name="push")
 
-    def flush(self) -> None:
-        """Acknowledge and record the keepalives that were collected during a batch."""
+    @contextmanager
+    def batch(self) -> Iterator[None]:
+        """Acknowledge and record the keepalives of the block together at its end."""
+        self.is_batching = True
+        try:
+            yield
+        finally:
+            self.is_batching = False
         unanswered, self._unanswered = self._unanswered, []
         for peer in unanswered:
             peer.send(control.ACK)

@@ -78,6 +78,7 @@ class Analysis:
         self.outputs = AlertSink(
             home.logs, build_sink_plan(config), alert_metadata, clock, unwritten_path=home.unwritten_alerts
         )
+        status_table.add_change_listener(lambda _, status: self.outputs.forget_agent(status.id))
         self._rule_orders = ActiveResponseTrigger(config, listeners.on_response, clock)
         self.pipeline = EventPipeline(
             self.ruleset_reloader.analyzer,

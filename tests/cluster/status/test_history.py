@@ -33,7 +33,7 @@ def test_alerts_of_the_current_minute_are_reported_as_running_totals_until_it_en
     tally, history = AlertTally(), MinuteStatistics()
     history.finish_minute(reading(0), NOON * 60)
     for level in (3, 12, 14):
-        tally.record_accepted_alert(level, 0.0)
+        tally.record_accepted_alerts([level], [0.0])
     tally.record_alert_write_delays(tally.pop_unwritten_event_times(), 0.045)
     history.update_current_minute_alert_counts(tally.counts())
     of_nodes = [
@@ -54,7 +54,7 @@ def test_history_stores_counts_per_minute_and_none_for_minutes_without_samples()
     tally, history = AlertTally(), MinuteStatistics()
     history.finish_minute(reading(0), NOON * 60 + 30)
     for level in (3, 7, 7, 12):
-        tally.record_accepted_alert(level, 0.0)
+        tally.record_accepted_alerts([level], [0.0])
     tally.record_alert_write_delays(tally.pop_unwritten_event_times(), 0.045)
     assert not history.has_minute_ended(NOON * 60 + 59) and history.has_minute_ended(NOON * 60 + 60)
     history.finish_minute(reading(50, tally.counts()), NOON * 60 + 61)

@@ -71,7 +71,6 @@ class MessageReader:
         "_has_batches",
         "_keepalive",
         "_keepalive_count",
-        "_keepalive_hash",
         "_request_count",
         "_rules",
         "_shutdown_count",
@@ -91,7 +90,6 @@ class MessageReader:
         self.events = Arrivals()
         """The events since the last call of `drain_events`."""
         self._keepalive: Keepalive | None = None
-        self._keepalive_hash = 0
         self._early_keepalive: Keepalive | None = None
         """A keepalive that arrived without a hello. It is reported once the agent is admitted."""
         self.bundle_part: tuple[str, int] | None = None
@@ -123,6 +121,14 @@ class MessageReader:
         events, self.events = self.events, Arrivals()
         return [Deliver(events)]
 
+    def drain_keepalives(self, agent: Agent) -> list[Effect]:
+        """Return the effects of the repeated keepalives that the core has counted."""
+        if not (count := self._channel.take_keepalive_repeats()):
+            return []
+        assert self._keepalive is not None
+        self._keepalive_count += count
+        return [KeepaliveReceived(agent, self._keepalive)] * count
+
     def get_message_counts(self) -> AgentTraffic:
         """Return the numbers of events and control messages that this session has received."""
         controls = self._keepalive_count, self._request_count, self._shutdown_count, self._startup_count
@@ -147,16 +153,14 @@ class MessageReader:
         return SendMessage((Agreement.RECEIPTS if self.has_receipts else Agreement.NONE).value)
 
     def _process_control_message(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
-        if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
-            self._keepalive_count += 1
-            return [KeepaliveReceived(agent, self._keepalive)]  # agents repeat the same keepalive for days
         match control.decode_from_agent(message):
             case control.Startup() as startup:
                 self._startup_count += 1
                 return self._process_startup_message(agent, startup)
             case Keepalive() as keepalive if is_greeted:
                 self._keepalive_count += 1
-                self._keepalive, self._keepalive_hash = keepalive, hash(message)
+                self._keepalive = keepalive
+                self._channel.note_keepalive(message)
                 return [KeepaliveReceived(agent, keepalive)]
             case Keepalive() as keepalive:
                 self._keepalive_count += 1

@@ -225,7 +225,9 @@ class ChannelSession:
         channel.begin_step()
         self._pass_key_to_core()
         while not (self.closed or self.is_waiting):
-            if (envelope := channel.read_events(now, received_at, self.messages.events)) is None:
+            envelope = channel.read_events(now, received_at, self.messages.events)
+            effects += self.take_repeated_keepalives()
+            if envelope is None:
                 break
             effects += self._process_envelope(envelope, now, received_at)
             self._pass_key_to_core()
@@ -243,6 +245,10 @@ class ChannelSession:
                 text += f" It came from {self._source}. {self._foreign}"
             effects += self._close_with_error(ChannelLogLine(logging.WARNING, text))
         return effects
+
+    def take_repeated_keepalives(self) -> list[Effect]:
+        """Return the effects of the keepalives that the core has read. They come before those of any later message."""
+        return [] if self.agent is None or self.closed else self.messages.drain_keepalives(self.agent)
 
     def _pass_key_to_core(self) -> None:
         """Let the core read events only while nothing needs to be decided about them."""
@@ -396,6 +402,7 @@ class ChannelSession:
         if self._rules.is_udp and self.is_bound:
             effects.append(ReleasedElsewhere(agent))
         self.is_bound = self.is_greeted = False
+        self.channel.note_keepalive(None)  # the next keepalive needs an admission
         self._pass_key_to_core()
         return effects
 
@@ -480,6 +487,7 @@ class ChannelSession:
                     self._waiting = _Waiting.GREETED
                 case AgentEnded() if self._rules.is_udp:
                     self.is_bound = self.is_greeted = False
+                    self.channel.note_keepalive(None)
                 case Answered(counter=counter, body=body) if counter == self._challenge:
                     effects[-1:] = presence.acknowledge_challenge_response(
                         counter, body, is_udp=self._rules.is_udp
