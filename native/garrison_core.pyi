@@ -26,6 +26,7 @@ MAX_DIFFERENCE_BYTES: Final[int]
 MAX_DYNAMIC_FIELDS: Final[int]
 MAX_RECORD_EVENTS: Final[int]
 MAX_RECENT_IDS: Final[int]
+MAX_TABLES: Final[int]
 MAX_STEP_MESSAGES: Final[int]
 MAX_STEP_BYTES: Final[int]
 """The limits of one step of a `Channel`. Each event of a batch counts as a message, and a batch is never divided."""
@@ -171,15 +172,37 @@ class Channel:
 
 @final
 class Reader:
-    """Reads the sockets of bound agents. A channel stops for its budget at `max_unbilled` events or bytes."""
+    """Reads the sockets of bound agents. A channel stops for its budget at `max_unbilled` events or bytes.
+
+    A negative descriptor is the token of a socket in a further table. Failed system calls raise `OSError`.
+    """
 
     def __new__(cls, max_unbilled: tuple[int, int], max_threads: int) -> Reader: ...
-    def add(self, descriptor: int, channel: Channel) -> None: ...
+    def add(self, descriptor: int, channel: Channel) -> None:
+        """Read a socket from now on. One of a further table also joins the epoll set."""
+
     def remove(self, descriptor: int) -> None: ...
     def read(
         self, ready: Sequence[tuple[int, int]], now: float, at: float, arrivals: Arrivals
-    ) -> tuple[bytes, int, bool, list[list[int]]]:
-        """Read the first sockets of a poll without the GIL. Return the members of `Round` in `intake/reader.rs`."""
+    ) -> tuple[bytes, bool, list[list[int]]]:
+        """Read the sockets of a poll without the GIL. Return the members of `Round` in `intake/reader.rs`."""
+
+    def read_rest(self, descriptor: int) -> bytes:
+        """Return the data that waits in a socket; none if it has ended or failed."""
+
+    def add_table(self, link: int, epoll: int) -> None:
+        """Start a further table, which gets its sockets through the Unix socket `link`."""
+
+    def adopt(self, table: int) -> int:
+        """Take the socket that waits in a table's link, and return its token."""
+
+    def write(self, texts: Sequence[tuple[int, bytes]]) -> list[int | None]:
+        """Return the bytes that the kernel has taken for each token; None if its connection has failed."""
+
+    def half_close(self, token: int) -> None: ...
+    def limit_unsent(self, token: int, max_bytes: int) -> None: ...
+    def count_unacknowledged(self, token: int) -> int: ...
+    def close_socket(self, token: int) -> None: ...
 
 @final
 class Pattern:

@@ -13,4 +13,5 @@ pub mod frames;
 pub mod messages;
 pub mod reader;
 pub mod recent;
+pub mod tables;
 pub mod wal;

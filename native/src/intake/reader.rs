@@ -5,15 +5,16 @@
 //! * A round is bounded in frames and bytes. Its sockets share the bytes equally, and the unread ones come first next.
 
 use std::collections::HashMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex};
 
 use super::channel::{Amount, Channel};
+use super::tables::{Descriptor, MAX_READ_BYTES, Sockets, Table, find_table};
 use super::wal::append_record;
 use crate::event::Arrival;
 use crate::failure::{catch, lock};
 use crate::packer::Packer;
-use crate::system::read_descriptor;
+use crate::system::sockets;
 
 /// No further socket is read beyond these frames or bytes. Their analysis takes some tens of milliseconds.
 const MAX_ROUND_FRAMES: usize = 1_024;
@@ -21,20 +22,18 @@ const MAX_ROUND_BYTES: usize = 1 << 20;
 /// No further channel is opened beyond these events or bytes. Python gives it a later turn.
 const MAX_OPENED: Amount = Amount { count: 4_096, bytes: 4 << 20 };
 const MIN_READ_BYTES: usize = 8 << 10;
-const MAX_READ_BYTES: usize = 256 << 10;
 /// A further thread is worth its start for this many envelopes.
 const FRAMES_PER_THREAD: usize = 256;
 
-pub type Descriptor = i32;
 pub type SharedChannel = Arc<Mutex<Channel>>;
 
 #[derive(Default)]
 pub struct Round {
     pub arrivals: Vec<Arrival>,
     pub records: Packer,
-    /// The number of ready sockets that had their turn.
-    pub turns: usize,
-    /// True if a limit may have left data in one of them.
+    /// The ready sockets that have not had their turn.
+    pub unread: Vec<Descriptor>,
+    /// True if a limit may have left data in one of the others.
     pub has_more: bool,
     /// The sockets that had data.
     pub senders: Vec<Descriptor>,
@@ -44,10 +43,39 @@ pub struct Round {
     pub alive: Vec<Descriptor>,
     /// The connections that have ended or failed.
     pub ended: Vec<Descriptor>,
+    /// The frames and the bytes that were read.
+    total: Amount,
+}
+
+impl Round {
+    /// Take the result of one read of at most `max_bytes`.
+    fn add(&mut self, sender: Descriptor, channel: &SharedChannel, read: io::Result<&[u8]>, max_bytes: usize, at: f64) {
+        match read {
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
+            // A reset or a timeout ends the connection like an orderly close.
+            Ok([]) | Err(_) => self.ended.push(sender),
+            Ok(data) => {
+                let mut channel = lock(channel);
+                let envelopes = channel.frames.feed(data);
+                if !envelopes.is_empty() {
+                    append_record(&mut self.records, true, &channel.sender.id, at, &envelopes);
+                }
+                self.total = Amount { count: self.total.count + envelopes.len(), bytes: self.total.bytes + data.len() };
+                channel.backlog.extend(envelopes);
+                self.senders.push(sender);
+                self.has_more |= data.len() == max_bytes;
+            }
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.total.count >= MAX_ROUND_FRAMES || self.total.bytes >= MAX_ROUND_BYTES
+    }
 }
 
 pub struct Reader {
     pub channels: HashMap<Descriptor, SharedChannel>,
+    pub tables: Vec<Table>,
     /// A channel stops for its budget at this amount.
     max_unbilled: Amount,
     max_threads: usize,
@@ -56,15 +84,22 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(max_unbilled: Amount, max_threads: usize) -> Self {
-        Self { channels: HashMap::new(), max_unbilled, max_threads, buffer: vec![0; MAX_READ_BYTES] }
+        Self {
+            channels: HashMap::new(),
+            tables: Vec::new(),
+            max_unbilled,
+            max_threads,
+            buffer: vec![0; MAX_READ_BYTES],
+        }
     }
 
-    /// Read the first of the `ready` sockets once. `now` is monotonic, and `at` is the Unix time.
+    /// Read the `ready` sockets once, until the round is full. `now` is monotonic, and `at` is the Unix time.
     pub fn read(&mut self, ready: &[Descriptor], now: f64, at: f64) -> Round {
         let mut round = Round::default();
-        let frame_count = self.read_frames(ready, at, &mut round);
+        self.read_frames(ready, at, &mut round);
         let channels: Vec<&SharedChannel> = round.senders.iter().map(|sender| &self.channels[sender]).collect();
-        round.arrivals = open_in_threads(&channels, (frame_count / FRAMES_PER_THREAD).min(self.max_threads), now, at);
+        round.arrivals =
+            open_in_threads(&channels, (round.total.count / FRAMES_PER_THREAD).min(self.max_threads), now, at);
         for (&sender, channel) in round.senders.iter().zip(channels) {
             let channel = lock(channel);
             round.stopped.extend(self.needs_python(&channel).then_some(sender));
@@ -73,33 +108,44 @@ impl Reader {
         round
     }
 
-    fn read_frames(&mut self, ready: &[Descriptor], at: f64, round: &mut Round) -> usize {
-        let buffer = &mut self.buffer[..(MAX_ROUND_BYTES / ready.len().max(1)).clamp(MIN_READ_BYTES, MAX_READ_BYTES)];
-        let mut total = Amount::default();
+    fn read_frames(&mut self, ready: &[Descriptor], at: f64, round: &mut Round) {
+        let max_bytes = (MAX_ROUND_BYTES / ready.len().max(1)).clamp(MIN_READ_BYTES, MAX_READ_BYTES);
+        let mut by_table = vec![Vec::new(); self.tables.len()];
         for &descriptor in ready {
-            if total.count >= MAX_ROUND_FRAMES || total.bytes >= MAX_ROUND_BYTES {
-                break;
-            }
-            round.turns += 1;
             let Some(channel) = self.channels.get(&descriptor) else { continue };
-            match read_descriptor(descriptor, buffer) {
-                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
-                // A reset or a timeout ends the connection like an orderly close.
-                Ok(0) | Err(_) => round.ended.push(descriptor),
-                Ok(size) => {
-                    let mut channel = lock(channel);
-                    let envelopes = channel.frames.feed(&buffer[..size]);
-                    if !envelopes.is_empty() {
-                        append_record(&mut round.records, true, &channel.sender.id, at, &envelopes);
-                    }
-                    total = Amount { count: total.count + envelopes.len(), bytes: total.bytes + size };
-                    channel.backlog.extend(envelopes);
-                    round.senders.push(descriptor);
-                    round.has_more |= size == buffer.len();
+            match find_table(descriptor) {
+                Some(number) => by_table[number].push(descriptor),
+                None if round.is_full() => round.unread.push(descriptor),
+                None => {
+                    let size = sockets::read(descriptor, &mut self.buffer[..max_bytes]);
+                    round.add(descriptor, channel, size.map(|size| &self.buffer[..size]), max_bytes, at);
                 }
             }
         }
-        total.count
+        // A call to a table's thread costs as much as ten reads, so it takes all ready sockets of that table.
+        for (table, tokens) in self.tables.iter().zip(by_table).filter(|(_, tokens)| !tokens.is_empty()) {
+            if round.is_full() {
+                round.unread.extend(tokens);
+                continue;
+            }
+            let read = move |sockets: &mut Sockets| {
+                tokens.into_iter().map(|token| (token, sockets.read(token, max_bytes))).collect()
+            };
+            for (token, data) in table.run::<Vec<_>>(read) {
+                round.add(
+                    token,
+                    &self.channels[&token],
+                    data.as_deref().map_err(|error| error.kind().into()),
+                    max_bytes,
+                    at,
+                );
+            }
+        }
+    }
+
+    /// Return the data that waits in a socket of the process; none if it has ended.
+    pub fn read_rest(&mut self, descriptor: Descriptor) -> io::Result<Vec<u8>> {
+        sockets::read(descriptor, &mut self.buffer).map(|size| self.buffer[..size].to_vec())
     }
 
     fn needs_python(&self, channel: &Channel) -> bool {

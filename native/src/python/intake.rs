@@ -1,10 +1,9 @@
-//! Batches of events, the channels of agents, and the reader of their sockets.
+//! Batches of events, and the channels of agents.
 
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
 
 use super::analyzer::Decoded;
 use super::envelope::Opener;
@@ -15,7 +14,7 @@ use crate::event::Arrival;
 use crate::failure::lock;
 use crate::intake::channel::{self, Amount};
 use crate::intake::messages::Problem;
-use crate::intake::reader::{self, Descriptor, SharedChannel};
+use crate::intake::reader::SharedChannel;
 use crate::intake::{recent, wal};
 use crate::packer::Packer;
 
@@ -32,7 +31,7 @@ impl Arrivals {
         std::mem::take(&mut self.lock())
     }
 
-    fn add(&self, arrivals: Vec<Arrival>) {
+    pub fn add(&self, arrivals: Vec<Arrival>) {
         self.lock().inputs.extend(arrivals.into_iter().map(Input::Raw));
     }
 }
@@ -116,7 +115,7 @@ impl RecentIds {
 }
 
 #[pyclass(frozen, module = "garrison_core")]
-pub struct Channel(SharedChannel);
+pub struct Channel(pub SharedChannel);
 
 fn to_texts(envelopes: impl IntoIterator<Item = Bytes>) -> Vec<Text> {
     envelopes.into_iter().map(Text).collect()
@@ -262,46 +261,6 @@ impl Channel {
     }
 }
 
-type RoundRow<'py> = (Bound<'py, PyBytes>, usize, bool, [Vec<Descriptor>; 4]);
-
-#[pyclass(module = "garrison_core")]
-pub struct Reader(reader::Reader);
-
-#[pymethods]
-impl Reader {
-    #[new]
-    fn new(max_unbilled: (usize, usize), max_threads: usize) -> Self {
-        Self(reader::Reader::new(Amount { count: max_unbilled.0, bytes: max_unbilled.1 }, max_threads))
-    }
-
-    fn add(&mut self, descriptor: Descriptor, channel: &Channel) {
-        self.0.channels.insert(descriptor, channel.0.clone());
-    }
-
-    fn remove(&mut self, descriptor: Descriptor) {
-        self.0.channels.remove(&descriptor);
-    }
-
-    fn read<'py>(
-        &mut self,
-        py: Python<'py>,
-        ready: Vec<(Descriptor, u32)>,
-        now: f64,
-        at: f64,
-        arrivals: &Arrivals,
-    ) -> PyResult<RoundRow<'py>> {
-        let ready: Vec<Descriptor> = ready.into_iter().map(|(descriptor, _)| descriptor).collect();
-        let round = py.detach(|| run(|| self.0.read(&ready, now, at)))?;
-        arrivals.add(round.arrivals);
-        Ok((
-            PyBytes::new(py, &round.records.0),
-            round.turns,
-            round.has_more,
-            [round.senders, round.stopped, round.alive, round.ended],
-        ))
-    }
-}
-
 #[pyfunction]
 fn encode_wal_records(reads: Vec<(String, Vec<Text>)>, at: f64, is_sealed: bool) -> Text {
     let mut records = Packer::default();
@@ -318,7 +277,6 @@ pub fn add_to(module: &Bound<PyModule>) -> PyResult<()> {
     module.add("MAX_RECENT_IDS", recent::MAX_RECENT_IDS)?;
     module.add_class::<Arrivals>()?;
     module.add_class::<Channel>()?;
-    module.add_class::<Reader>()?;
     module.add_class::<RecentIds>()?;
     module.add_function(wrap_pyfunction!(encode_wal_records, module)?)
 }

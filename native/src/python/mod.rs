@@ -7,6 +7,7 @@ mod envelope;
 mod intake;
 mod memory;
 mod patterns;
+mod reader;
 mod records;
 mod session;
 mod sigma;
@@ -46,6 +47,7 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add("MASTER_WAIT_S", crate::sharing::held::MASTER_WAIT_S)?;
     module.add("MEMORY_WAIT_S", crate::sharing::held::MEMORY_WAIT_S)?;
     module.add("MAX_CHECKPOINT_BYTES", crate::sharing::scope_log::MAX_CHECKPOINT_BYTES)?;
+    module.add("MAX_TABLES", crate::intake::tables::MAX_TABLES)?;
     module.add("MAX_TTL_S", crate::sharing::scope_log::MAX_TTL_S)?;
     module.add("ROW_BYTES", crate::sharing::scope_log::ROW_BYTES)?;
     module.add("MAX_DIFFERENCE_BYTES", crate::memory::MAX_DIFFERENCE_BYTES)?;
@@ -58,6 +60,7 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<analyzer::Verdicts>()?;
     module.add_class::<envelope::Opener>()?;
     module.add_class::<memory::Memory>()?;
+    module.add_class::<reader::Reader>()?;
     module.add_class::<records::RecordWriter>()?;
     module.add_class::<session::Session>()?;
     module.add_class::<session::Loader>()?;

@@ -41,8 +41,7 @@ Old and new names both work without a warning, so that one file fits all nodes d
 """
 
 RETIRED_OPTIONS = {
-    "garrison.acceptors": "remove it; one process holds all agents, so raise the limit of open files "
-    "(LimitNOFILE, ulimit -n) if the node needs more",
+    "garrison.acceptors": "remove it; set garrison.max_agents if the node needs more agents than open files",
 }
 """The remedy for each option of an earlier release that has no effect any more. Both files warn about these."""
 

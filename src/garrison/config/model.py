@@ -873,7 +873,7 @@ class InternalOptions(Options):
         0,
         0,
         1000000,
-        "The most agents of a node; 0: as many as its limit of open files allows.",
+        "The most agents of a node; 0: as many as its limit of open files allows. A higher number works too.",
         former_name="garrison.most_agents",
     )
     garrison_agent_eps: int = _declare_internal_option(

@@ -103,7 +103,7 @@ class AgentAdmission:
 
         Some file descriptors are reserved for unidentified connections.
         """
-        by_files = compute_max_agent_connections(self.max_connections)
+        by_files = compute_max_agent_connections(self.max_connections) * max(1, len(self._host.intake.tables))
         return min(self._options.garrison_max_agents or by_files, by_files)
 
     # -- connections without an agent ---------------------------------------------------------------------------
@@ -117,7 +117,7 @@ class AgentAdmission:
             peer.abort()
             return False
         peers = self._handover.peers
-        if len(peers) >= self.max_connections:
+        if len(peers) - self._host.intake.tables.count_sockets() >= self.max_connections:
             text = (
                 f"(1242): Couldn't accept TCP connections: this node holds {len(peers)}, as many as its limit of open "
                 "files lets it."
@@ -268,6 +268,7 @@ class AgentAdmission:
             self._handover.drain_and_close(replaced)
         if stays and isinstance(peer, TcpPeer):
             self._unidentified.remove(peer)
+            self._host.intake.tables.offer(peer)
         holder = self._connections.get_connection(agent.id)
         if not stays and not is_old_connection_checked and holder is not None and holder.session.is_greeted:
             self._run_handshake_step_in_task(

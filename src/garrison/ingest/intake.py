@@ -25,6 +25,7 @@ from garrison.ingest.protocol.session import ChannelSession
 from garrison.ingest.read_poller import ReadPoller
 from garrison.ingest.receipts import EventReceipts
 from garrison.ingest.sender_budgets import SenderBudgets
+from garrison.ingest.socket_tables import SocketTables
 from garrison.ingest.status_reporter import StatusReporter
 from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
 from garrison.ingest.wal import MAX_UNRELEASED_BYTES_FOR_UDP, WriteAheadLog
@@ -114,6 +115,7 @@ class EventIntake:
         self._turns_since_checkpoint = 0
         reader = Reader(budgets.max_unbilled, deps.max_threads)
         self.poller: ReadPoller[TcpPeer] = ReadPoller(reader, self._read_after_idle_time)
+        self.tables = SocketTables(reader)
         self._round_timer: asyncio.TimerHandle | None = None
         self._woken_at = self._answers_due_at = float("-inf")
         self._alive: list[TcpPeer] = []
@@ -250,6 +252,7 @@ class EventIntake:
             self._round_timer.cancel()
             self._round_timer = None
         self.poller.close()
+        self.tables.close()
 
     def journal_messages_read_before_bind(self, peer: Peer) -> None:
         """Write a connection's early messages to the event journal.

@@ -12,7 +12,6 @@ when it is added again: 9 ms for 18,000.
 from __future__ import annotations
 
 import asyncio
-import os
 import select
 from collections.abc import Callable, Iterable
 from typing import Generic, NamedTuple, TypeVar
@@ -21,10 +20,6 @@ from garrison.analysis.native import Arrivals, Channel, Reader
 
 MAX_POLLED_SOCKETS = 512
 """Sockets that one poll names. The kernel puts them behind the other ready ones."""
-
-MAX_READ_BYTES = 256 << 10
-
-IS_AVAILABLE = hasattr(select, "epoll")
 
 C = TypeVar("C")
 
@@ -49,6 +44,7 @@ class ReadPoller(Generic[C]):
 
     def __init__(self, reader: Reader, on_ready: Callable[[], None]) -> None:
         self._reader = reader
+        self.read_rest = reader.read_rest
         self._on_ready = on_ready
         self._epoll: select.epoll | None = None
         self._gate: select.epoll | None = None
@@ -57,13 +53,21 @@ class ReadPoller(Generic[C]):
         """The sockets of the last poll that have not had their turn."""
         self.is_muted = False
 
-    def add(self, descriptor: int, channel: Channel, connection: C) -> None:
-        """Read a non-blocking socket from now on. The event loop must not read it too."""
+    def open_epoll(self) -> select.epoll:
+        """Return the epoll set of all sockets."""
         if self._epoll is None:
             self._epoll, self._gate = select.epoll(), select.epoll()
             self._gate.register(self._epoll, 0 if self.is_muted else select.EPOLLIN)
             asyncio.get_running_loop().add_reader(self._gate.fileno(), self._on_ready)
-        self._epoll.register(descriptor, select.EPOLLIN)
+        return self._epoll
+
+    def add(self, descriptor: int, channel: Channel, connection: C) -> None:
+        """Read a non-blocking socket from now on. The event loop must not read it too.
+
+        A negative descriptor is the token of a socket in `SocketTables`.
+        """
+        if descriptor >= 0:
+            self.open_epoll().register(descriptor, select.EPOLLIN)
         self._reader.add(descriptor, channel)
         self._connections[descriptor] = connection
 
@@ -71,7 +75,8 @@ class ReadPoller(Generic[C]):
         """Stop reading a socket. Call this before the socket is closed."""
         if self._connections.pop(descriptor, None) is not None and self._epoll is not None:
             self._reader.remove(descriptor)
-            self._epoll.unregister(descriptor)
+            if descriptor >= 0:
+                self._epoll.unregister(descriptor)
 
     def set_muted(self, is_muted: bool) -> None:
         """Stop the calls of `on_ready`, or resume them."""
@@ -85,9 +90,9 @@ class ReadPoller(Generic[C]):
         ready = self._ready or (self._epoll.poll(0, MAX_POLLED_SOCKETS) if self._epoll is not None else [])
         if not ready:
             return None
-        records, turns, has_more, lists = self._reader.read(ready, now, at, arrivals)
-        self._ready = ready[turns:]
-        has_more = has_more or is_rest or turns < len(ready) or turns == MAX_POLLED_SOCKETS
+        records, has_more, (unread, *lists) = self._reader.read(ready, now, at, arrivals)
+        self._ready = [(descriptor, select.EPOLLIN) for descriptor in unread]
+        has_more = has_more or is_rest or bool(unread) or len(ready) == MAX_POLLED_SOCKETS
         return Round(records, has_more, *lists)
 
     def find_connections(self, descriptors: Iterable[int]) -> list[C]:
@@ -101,13 +106,3 @@ class ReadPoller(Generic[C]):
             self._gate.close()
             self._epoll.close()
         self._epoll, self._gate, self._ready, self.is_muted = None, None, [], False
-
-
-def read_socket(descriptor: int) -> bytes | None:
-    """Return the waiting data of a non-blocking socket: None if it has none, and empty if the connection has ended."""
-    try:
-        return os.read(descriptor, MAX_READ_BYTES)
-    except BlockingIOError:
-        return None
-    except OSError:  # a reset or a timeout ends the connection like an orderly close
-        return b""

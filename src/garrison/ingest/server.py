@@ -19,9 +19,10 @@ from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.ingest.agent_requests import CANNOT_SEND
 from garrison.ingest.handover import NODE_STOPPING_REASON
-from garrison.ingest.listener import AgentPort
+from garrison.ingest.listener import AgentPort, compute_max_agent_connections
 from garrison.ingest.ports import AgentServerDependencies, AgentTraffic, IntakeReport
 from garrison.ingest.session_driver import SessionDriver
+from garrison.ingest.socket_tables import count_tables
 from garrison.registry.model import Agent
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
@@ -33,6 +34,7 @@ class AgentServer:
     def __init__(self, config: RemoteConfig, options: InternalOptions, deps: AgentServerDependencies) -> None:
         self._config = config
         self._deps = deps
+        self._wanted_agents = options.garrison_max_agents
         self._port = AgentPort(config, options)
         self.driver = SessionDriver(config, options, deps, self._port)
         self._handover = self.driver.handover
@@ -42,6 +44,12 @@ class AgentServer:
 
     async def run(self, stop: Stop) -> None:
         """Serve agents until `stop` is set. Then ask them to leave, and read everything that they have already sent."""
+        intake, per_table = (
+            self.driver.intake,
+            compute_max_agent_connections(self.driver.admission.max_connections),
+        )
+        if count := count_tables(self._wanted_agents, per_table):
+            intake.tables.start(count, intake.poller.open_epoll())
         if not self._handover.refusal_reasons:
             await self._listen()
         try:
@@ -125,6 +133,7 @@ class AgentServer:
         problems = budgets.problems(self.driver.now()) + self.driver.reports.pushes.problems(
             self.driver.now()
         )
+        problems += filter(None, [self.driver.intake.tables.problem])
         if journal is not None:
             problems += filter(None, (journal.problem, journal.throttled_data_journal().problem))
         return IntakeReport(

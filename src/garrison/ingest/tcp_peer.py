@@ -11,6 +11,7 @@ import struct
 import sys
 import termios
 from collections import Counter
+from collections.abc import Callable
 from typing import Protocol, cast
 
 from garrison.analysis.native import Arrivals
@@ -18,7 +19,8 @@ from garrison.core.errors import PeerError
 from garrison.ingest.protocol.effects import Effect
 from garrison.ingest.protocol.message_reader import Rules
 from garrison.ingest.protocol.session import ChannelSession
-from garrison.ingest.read_poller import IS_AVAILABLE, ReadPoller, read_socket
+from garrison.ingest.read_poller import ReadPoller
+from garrison.ingest.socket_tables import SocketTables, TableTransport
 from garrison.wire import agent_message
 from garrison.wire.address import normalize_source_address
 from garrison.wire.agent_frame import encode_frame
@@ -119,6 +121,7 @@ class PeerIntake(Protocol):
     """The part of `EventIntake` to which a connection passes its received data and events."""
 
     poller: ReadPoller[TcpPeer]
+    tables: SocketTables
 
     def receive(self, peer: TcpPeer, data: bytes) -> None: ...
 
@@ -237,7 +240,7 @@ class TcpPeer(asyncio.Protocol):
         self._host = host
         self._transport: asyncio.Transport | None = None
         self._header: HeaderReader | None = None
-        self._descriptor = -1
+        self._descriptor: int | None = None
         """The socket, while the intake's poller reads it in place of the transport."""
         self._early = b""
         self._is_behind_balancer = False
@@ -296,20 +299,40 @@ class TcpPeer(asyncio.Protocol):
     def _start_polling(self) -> None:
         """Let the intake read this connection, together with those of the other agents."""
         transport = self._transport
-        if transport is None or self._is_paused or self._is_finishing or not IS_AVAILABLE:
+        if transport is None or self._is_paused or self._is_finishing:
             return
         if (sock := transport.get_extra_info("socket")) is not None:
             self._host.intake.poller.add(sock.fileno(), self.session.channel, self)
             self._descriptor = sock.fileno()
             transport.pause_reading()
 
+    def move_socket(self, move: Callable[[int, asyncio.Protocol], TableTransport | None]) -> bool:
+        """Replace the transport by the result of `move`. Return False if that must wait for unsent data."""
+        transport, poller = self._transport, self._host.intake.poller
+        if transport is None or transport.is_closing() or self._is_half_closed or self.session.closed:
+            return True
+        if transport.get_write_buffer_size() or self._congestion is not None:
+            return False
+        if (moved := move(transport.get_extra_info("socket").fileno(), self)) is None:
+            return True
+        if self._descriptor is not None:
+            poller.remove(self._descriptor)
+        transport.set_protocol(asyncio.Protocol())
+        transport.abort()  # the connection lives on in its copy
+        self._transport, self._descriptor = moved, moved.token
+        if self.transfer is not None:
+            self.set_pacing(is_on=True)
+        if not self._is_paused:
+            poller.add(moved.token, self.session.channel, self)
+        return True
+
     def _stop_polling(self) -> bytes | None:
         """Take the socket from the poller for good. Return the data that the next poll would have read."""
-        descriptor, self._descriptor = self._descriptor, -1
-        if descriptor < 0 or self._is_paused:
+        descriptor, self._descriptor = self._descriptor, None
+        if descriptor is None or self._is_paused:
             return None
         self._host.intake.poller.remove(descriptor)
-        return None if self.session.closed else read_socket(descriptor)
+        return None if self.session.closed else self._host.intake.poller.read_rest(descriptor)
 
     def process_data_held_for_admission(self) -> None:
         """Mark the connection as admitted, and process the data that it sent while it waited in the admission queue."""
@@ -369,14 +392,16 @@ class TcpPeer(asyncio.Protocol):
 
     def set_pacing(self, *, is_on: bool) -> None:
         transport = self._transport
-        if (
-            transport is None
-            or transport.is_closing()
-            or (sock := transport.get_extra_info("socket")) is None
-        ):
+        if transport is None or transport.is_closing():
+            return
+        max_bytes = MAX_PACED_BYTES if is_on else 0
+        if isinstance(transport, TableTransport):
+            transport.limit_unsent(max_bytes)
+        elif (sock := transport.get_extra_info("socket")) is not None:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, max_bytes)
+        else:
             return
         transport.set_write_buffer_limits(high=MAX_PACED_BYTES)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, MAX_PACED_BYTES if is_on else 0)
 
     def has_room(self) -> bool:
         transport = self._transport
@@ -410,6 +435,8 @@ class TcpPeer(asyncio.Protocol):
         transport = self._transport
         if transport is None or self._is_behind_balancer or transport.get_write_buffer_size():
             return False  # a balancer acknowledges in the place of an agent that is gone
+        if isinstance(transport, TableTransport):
+            return not transport.count_unacknowledged()
         sock = transport.get_extra_info("socket")
         if sock is None or sys.platform != "linux":
             return True
@@ -445,7 +472,7 @@ class TcpPeer(asyncio.Protocol):
     def pause(self) -> None:
         if self._transport is not None and not self._is_paused and not self._transport.is_closing():
             self._is_paused = True
-            if self._descriptor >= 0:
+            if self._descriptor is not None:
                 self._host.intake.poller.remove(self._descriptor)
             else:
                 self._transport.pause_reading()
@@ -453,7 +480,7 @@ class TcpPeer(asyncio.Protocol):
     def resume(self) -> None:
         if self._transport is not None and self._is_paused and not self._transport.is_closing():
             self._is_paused = False
-            if self._descriptor >= 0:
+            if self._descriptor is not None:
                 self._host.intake.poller.add(self._descriptor, self.session.channel, self)
             else:
                 self._transport.resume_reading()

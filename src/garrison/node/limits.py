@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from garrison.config.model import InternalOptions
 from garrison.ingest.listener import RESERVED_FILES, compute_max_agent_connections
+from garrison.ingest.socket_tables import count_tables
 
 MEMORY_PER_AGENT_BYTES = 12_000
 """Estimated memory that a node needs for each connected agent."""
@@ -41,14 +42,16 @@ class NodePlan:
 def plan_node(limits: MachineLimits, options: InternalOptions) -> NodePlan:
     """Return the limits of a node with these options on this machine."""
     wanted = options.garrison_max_agents
-    by_files = compute_max_agent_connections(max(64, limits.files - RESERVED_FILES))
+    per_table = compute_max_agent_connections(max(64, limits.files - RESERVED_FILES))
+    by_files = per_table * max(1, count_tables(wanted, per_table))
     by_memory = (
         max(64, (limits.memory_bytes - BASE_MEMORY_BYTES) // MEMORY_PER_AGENT_BYTES)
         if limits.memory_bytes
         else by_files
     )
     max_agents = min(by_files, by_memory, wanted or by_files)
-    max_threads = limits.cores if options.garrison_analyzers is None else options.garrison_analyzers
+    by_cores = limits.cores if limits.cores > 1 else 0
+    max_threads = by_cores if options.garrison_analyzers is None else options.garrison_analyzers
     return NodePlan(
         max_agents=max_agents,
         max_threads=max_threads,

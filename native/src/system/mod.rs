@@ -1,9 +1,11 @@
-//! The calls into C: PCRE2 with its limits, the local time zone, the thread's CPU time, and sockets that Python owns.
+//! The calls into C: PCRE2 with its limits, the local time zone, the thread's CPU time, and sockets.
 //!
 //! This is the only module with `unsafe`. The crate `pcre2` cannot set a match limit, and the standard library has
 //! neither clock. Source: pcre2api(3), pcre2jit(3), localtime_r(3), clock_gettime(2).
 
 #![allow(unsafe_code)]
+
+pub mod sockets;
 
 use std::ops::Range;
 use std::ptr::{self, NonNull};
@@ -178,13 +180,6 @@ pub fn find_utc_offset_s(second: i64) -> i64 {
         libc::localtime_r(&(second as libc::time_t), &mut local);
         local.tm_gmtoff as _
     }
-}
-
-/// Read from a descriptor that the caller keeps open, and return the number of bytes.
-pub fn read_descriptor(descriptor: i32, buffer: &mut [u8]) -> std::io::Result<usize> {
-    // SAFETY: the kernel writes at most `buffer.len()` bytes.
-    let size = unsafe { libc::read(descriptor, buffer.as_mut_ptr().cast(), buffer.len()) };
-    usize::try_from(size).map_err(|_| std::io::Error::last_os_error())
 }
 
 /// Return the CPU time that this thread has used.
