@@ -30,7 +30,6 @@ from garrison.sigma.rule_ids import RuleIdMap
 from tests.sigma.recorded_attacks import RecordedEvent, matched_uuids, public_rules, recorded_events
 
 BATCH = 100
-"""A node analyzes the events of 25 ms together."""
 SCRIPT_LINE = "Get-ChildItem -Path $folder | Sort-Object Length | ForEach-Object { Write-Host $_.Name }\n"
 
 

@@ -18,23 +18,24 @@ from pathlib import Path
 import uvloop
 
 from benchmarks.release import rows
-from benchmarks.release.analyzers import measure_analyzers
 from benchmarks.release.builds import prepare_builds
 from benchmarks.release.searches import measure_searches
 from benchmarks.release.streams import STREAMS, require_reference_data, write_stream
 from benchmarks.release.table import HEADER, Line
+from benchmarks.release.threads import measure_threads
 from garrison.core.errors import GarrisonError
 
 ROWS = {
     "event": rows.measure_events,
+    "sigma": rows.measure_sigma,
     "history": rows.measure_history,
     "search": measure_searches,
     "rate": rows.measure_highest_rates,
-    "analyzers": measure_analyzers,
+    "threads": measure_threads,
     "agent": rows.measure_agent,
     "rehearsal": rows.measure_rehearsal,
     "start": rows.measure_start,
-    "idle": rows.measure_idle_memory,
+    "idle": rows.measure_idle,
     "size": rows.measure_size,
 }
 FLEET_EVENTS, MIN_FLEET_EVENTS = 200_000, 60_000

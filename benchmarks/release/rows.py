@@ -16,7 +16,7 @@ from typing import Any
 from benchmarks import agent_lines
 from benchmarks.release.builds import Build, sum_installed_bytes
 from benchmarks.release.node import SEAL_AFTER_S, MeasuredNode, run_node, split_cpu_s
-from benchmarks.release.streams import WITH_STARTER, Stream
+from benchmarks.release.streams import SIGMA, WITH_STARTER, Stream
 from benchmarks.release.table import Line
 from garrison.bench.own_nodes import GARRISON
 from garrison.bench.scenarios.throughput import measure_at_event_rate
@@ -30,6 +30,7 @@ EVENT_S, WARM_UP_S = 60.0, 3.0
 EVENTS_PER_CORE = 4_000
 """Two nodes run at the same time only if each has a core for this rate."""
 LATENCY_RATE, MEMORY_RATE = 4_000, 8_000
+SIGMA_RATE = 1_000
 
 HOLD_S, CLIMB_S = 300.0, 20.0
 FIRST_RATE, RATE_STEP, MIN_RATE = 4_000, 1.15, 500
@@ -140,6 +141,16 @@ async def measure_events(setup: Setup) -> AsyncIterator[Line]:
             goal = 0.2 if rate == LATENCY_RATE else None
             yield Line("  line to alert, median, ms", old.median_ms, new.median_ms, goal)
             yield Line("  line to alert, 99 %, ms", old.p99_ms, new.p99_ms, goal)
+
+
+async def measure_sigma(setup: Setup) -> AsyncIterator[Line]:
+    """Yield the CPU time of a recorded Windows event, with SigmaHQ's rules beside the stock set."""
+    sides = [(build, True) for build in setup.builds]
+    old, new = await compare_event_costs(sides, setup.get_stream(SIGMA), SIGMA_RATE, EVENT_S * setup.scale)
+    label = f"Windows with SigmaHQ's rules, {SIGMA_RATE:,} a second: CPU of an event, µs"
+    yield Line(
+        label, old.total_us, new.total_us, 0.4, note=", ".join(filter(None, (old.warning, new.warning)))
+    )
 
 
 async def measure_history(setup: Setup) -> AsyncIterator[Line]:
@@ -282,12 +293,17 @@ async def measure_agent(setup: Setup) -> AsyncIterator[Line]:
     yield Line("  highest rate, lines a second", old.highest_lines_per_s, new.highest_lines_per_s, note=note)
 
 
-async def measure_idle_memory(setup: Setup) -> AsyncIterator[Line]:
-    """Yield the memory of all processes of a new node without agents. Both run at once, so they share libraries alike."""
+async def measure_idle(setup: Setup) -> AsyncIterator[Line]:
+    """Yield the memory and CPU time of a new node without agents. Both run at once, so they share libraries alike."""
+    seconds = max(WARM_UP_S, IDLE_S * setup.scale)
     async with run_node(setup.builds[0], None) as old, run_node(setup.builds[1], None) as new:
-        await asyncio.sleep(max(WARM_UP_S, IDLE_S * setup.scale))
+        await asyncio.sleep(seconds)
         sizes_mb = [sum_memory_bytes(node.run.read_process_usage()) / 1e6 for node in (old, new)]
+        before_s = [node.run.read_total_cpu_s() for node in (old, new)]
+        await asyncio.sleep(3 * seconds)
+        used_s = [node.run.read_total_cpu_s() - at_s for node, at_s in zip((old, new), before_s, strict=True)]
     yield Line("memory of an idle node, MB", *sizes_mb, 1.1)
+    yield Line("CPU of an idle node, ms in a second", *(one_s / seconds / 3 * 1e3 for one_s in used_s), 1.1)
 
 
 async def measure_size(setup: Setup) -> AsyncIterator[Line]:

@@ -8,8 +8,10 @@ import zlib
 from pathlib import Path
 
 from garrison.analysis.modules.stored_windows_event import to_agent_message
+from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import add_checksum_and_counter_header
 from garrison.wire.counters import Counters
+from garrison.wire.receipts import Batch, encode_batch
 from tests.correlation.lab import Session
 from tests.ruleset.test_hostile_logs import patterns
 from tests.ruleset.test_samples import expanded, samples
@@ -27,6 +29,15 @@ def collect_inputs() -> dict[str, list[bytes]]:
     return {
         "checkpoints": node.save(),
         "envelopes": [zlib.compress(add_checksum_and_counter_header(log, Counters(1, 2), 3)) for log in logs],
+        "frames": [
+            b"\7" + data
+            for event in [b"1:a|:b:" + log for log in logs[:20]]
+            for data in (
+                encode_frame(event) * 2,
+                b"#+%016x#@0003a980" % 7 + event,
+                encode_batch(Batch(7, 2, [event] * 2)),
+            )
+        ],
         "headers": logs,
         "json": objects,
         "patterns": [b"%b\n%b" % (source, log) for (_, source), log in zip(patterns(), logs, strict=False)],

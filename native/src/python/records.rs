@@ -1,7 +1,6 @@
-//! The writer of records. It keeps the GIL and has no lock, because it asks Python while it works.
+//! The writer of records. It has no lock, because it takes the GIL again for each question to Python.
 
 use bytes::Bytes;
-use pyo3::call::PyCallArgs;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
@@ -14,16 +13,22 @@ use crate::records::{Batch, Fallible, Host, Labels, Mitre, Plan, Responder, Writ
 use crate::verdict::{RuleInfo, Verdict};
 
 /// Passes the writer's questions to a `garrison.alerts.record.RecordSource`.
-struct PythonHost<'a, 'py> {
-    source: &'a Object<'py>,
-    can_respond: Option<&'a Object<'py>>,
+struct PythonHost<'a> {
+    source: &'a Py<PyAny>,
+    can_respond: Option<&'a Py<PyAny>>,
 }
 
-impl<'py> PythonHost<'_, 'py> {
-    fn ask<T: FromPyObjectOwned<'py>>(&self, method: &str, arguments: impl PyCallArgs<'py>) -> Fallible<T> {
-        let answer =
-            self.source.call_method1(method, arguments).and_then(|answer| answer.extract().map_err(Into::into));
-        answer.map_err(|error| format!("{method}: {error}"))
+impl PythonHost<'_> {
+    /// Return the answer of the source's `method`. `call` gets that method, and calls it.
+    fn ask<T: for<'py> FromPyObjectOwned<'py>>(
+        &self,
+        method: &str,
+        call: impl for<'py> FnOnce(Object<'py>) -> PyResult<Object<'py>>,
+    ) -> Fallible<T> {
+        Python::attach(|py| {
+            let answer = self.source.bind(py).getattr(method).and_then(call);
+            answer.and_then(|answer| answer.extract().map_err(Into::into)).map_err(|error| format!("{method}: {error}"))
+        })
     }
 }
 
@@ -35,41 +40,42 @@ fn to_list(texts: Vec<Text>) -> Vec<Bytes> {
     texts.into_iter().map(to_bytes).collect()
 }
 
-impl Host for PythonHost<'_, '_> {
+impl Host for PythonHost<'_> {
     fn describe_agent(&self, id: &[u8]) -> Fallible<(Option<Bytes>, Option<Labels>)> {
-        let (address, labels): (Option<Text>, Option<Vec<(Text, Text)>>) = self.ask("describe_agent", (id,))?;
+        let (address, labels): (Option<Text>, Option<Vec<(Text, Text)>>) =
+            self.ask("describe_agent", |method| method.call1((id,)))?;
         let labels = labels.map(|labels| labels.into_iter().map(|(name, value)| (name.0, value.0)).collect());
         Ok((address.map(to_bytes), labels))
     }
 
     fn describe_mitre(&self, rule: &RuleInfo) -> Fallible<Option<Mitre>> {
         let Some(mark) = &rule.mitre else { return Ok(None) };
-        let ids = to_tuple(self.source.py(), &mark.ids).map_err(|error| error.to_string())?;
         let pairs: Vec<_> = mark.pairs.iter().map(|(tactic, technique)| (&tactic[..], &technique[..])).collect();
-        let answer: Option<(Text, Option<Vec<Text>>)> = self.ask("describe_mitre", (ids, pairs))?;
+        let answer: Option<(Text, Option<Vec<Text>>)> =
+            self.ask("describe_mitre", |method| method.call1((to_tuple(method.py(), &mark.ids)?, pairs)))?;
         Ok(answer.map(|(json, techniques)| Mitre { json: json.0, techniques: techniques.map(to_list) }))
     }
 
     fn can_respond(&self, rule: &RuleInfo) -> Fallible<bool> {
-        let ask = |test: &Object| test.call1((write_rule(test.py(), rule)?,))?.is_truthy();
+        let ask = |test: &Py<PyAny>| Python::attach(|py| test.bind(py).call1((write_rule(py, rule)?,))?.is_truthy());
         self.can_respond.map_or(Ok(false), ask).map_err(|error| format!("can_respond: {error}"))
     }
 
     fn format_time(&self, second: i64) -> Fallible<Bytes> {
-        self.ask("format_time", (second,)).map(to_bytes)
+        self.ask("format_time", |method| method.call1((second,))).map(to_bytes)
     }
 
     fn encode_syscheck(&self, syscheck: &Foreign) -> Fallible<Bytes> {
-        self.ask("encode_syscheck", (from_foreign(self.source.py(), syscheck),)).map(to_bytes)
+        self.ask("encode_syscheck", |method| method.call1((from_foreign(method.py(), syscheck),))).map(to_bytes)
     }
 
     fn format_syscheck_lines(&self, syscheck: &Foreign) -> Fallible<Bytes> {
-        self.ask("format_syscheck_lines", (from_foreign(self.source.py(), syscheck),)).map(to_bytes)
+        self.ask("format_syscheck_lines", |method| method.call1((from_foreign(method.py(), syscheck),))).map(to_bytes)
     }
 
     fn list_syscheck_fields(&self, syscheck: &Foreign, age_ms: Option<i64>) -> Fallible<SyscheckFields> {
         let (values, Text(json)): (Vec<Option<Text>>, _) =
-            self.ask("list_syscheck_fields", (from_foreign(self.source.py(), syscheck), age_ms))?;
+            self.ask("list_syscheck_fields", |method| method.call1((from_foreign(method.py(), syscheck), age_ms)))?;
         Ok(SyscheckFields { values: values.into_iter().map(|value| value.map(to_bytes)).collect(), json })
     }
 }
@@ -128,8 +134,9 @@ impl RecordWriter {
             self.writer.forget_responses();
             self.can_respond = can_respond.clone().map(Bound::unbind);
         }
-        let host = PythonHost { source: self.source.bind(py), can_respond: can_respond.as_ref() };
-        run(|| write_batch(py, self.writer.write(&host, &verdicts.outcomes, offset)))?
+        let host = PythonHost { source: &self.source, can_respond: self.can_respond.as_ref() };
+        let batch = py.detach(|| run(|| self.writer.write(&host, &verdicts.outcomes, offset)))?;
+        run(|| write_batch(py, batch))?
     }
 
     fn forget_agent(&mut self, agent_id: &[u8]) {
@@ -137,7 +144,7 @@ impl RecordWriter {
     }
 
     fn format_alert(&mut self, verdict: Object, alert_id: &str) -> PyResult<Text> {
-        let host = PythonHost { source: self.source.bind(verdict.py()), can_respond: None };
+        let host = PythonHost { source: &self.source, can_respond: None };
         let verdict = read_verdict(&verdict)?;
         let line = run(|| self.writer.format_alert(&host, &verdict, alert_id.as_bytes()))?;
         line.map(|line| Text(line.into())).map_err(CoreFault::new_err)
