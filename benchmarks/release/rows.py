@@ -30,7 +30,7 @@ EVENT_S, WARM_UP_S = 60.0, 3.0
 EVENTS_PER_CORE = 4_000
 """Two nodes run at the same time only if each has a core for this rate."""
 LATENCY_RATE, MEMORY_RATE = 4_000, 8_000
-SIGMA_RATE = 1_000
+SIGMA_RATE = 2_000
 
 HOLD_S, CLIMB_S = 300.0, 20.0
 FIRST_RATE, RATE_STEP, MIN_RATE = 4_000, 1.15, 500
