@@ -328,6 +328,25 @@ class Analyzer:
         """Return the events that a composite rule counts for the event that was evaluated last."""
 
 @final
+class SignalPlan:
+    """The members of an alert that make a signal."""
+
+    def __init__(self, fields: bytes) -> None:
+        """`fields` is a `SignalFields` as MessagePack. Raises `ValueError` if it is none."""
+
+@final
+class SignalSums:
+    """The signals of alert lines, in the order of their first alerts. One thread at a time may use it."""
+
+    def __init__(self, plan: SignalPlan) -> None: ...
+    def __len__(self) -> int: ...
+    def add_lines(self, lines: bytes) -> tuple[int, int, str] | None:
+        """Count whole lines, without the GIL. Return the number of malformed ones, and the first one's offset and fault."""
+
+    def pack(self) -> bytes:
+        """Return the `list[Signal]` as MessagePack."""
+
+@final
 class RecordWriter:
     """See `garrison.alerts.record.RecordFormatter`. `names` are those of the manager, the cluster and the node.
 

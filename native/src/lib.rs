@@ -27,6 +27,7 @@ pub mod records;
 pub mod rules;
 pub mod sharing;
 pub mod sigma;
+pub mod signals;
 pub mod system;
 pub mod text;
 pub mod verdict;

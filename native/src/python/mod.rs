@@ -10,6 +10,7 @@ mod patterns;
 mod records;
 mod session;
 mod sigma;
+mod signals;
 mod values;
 
 use pyo3::create_exception;
@@ -56,6 +57,8 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<records::RecordWriter>()?;
     module.add_class::<session::Session>()?;
     module.add_class::<session::Loader>()?;
+    module.add_class::<signals::SignalPlan>()?;
+    module.add_class::<signals::SignalSums>()?;
     intake::add_to(module)?;
     sigma::add_to(module)?;
     patterns::add_to(module)

@@ -9,6 +9,8 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
+MAX_LEVEL = 16
+"""A higher level of a rule counts as this one."""
 MAX_TEXT_CHARS = 200
 """Longer descriptions and names are cut."""
 MAX_TECHNIQUES = 8
@@ -22,11 +24,11 @@ MAX_ACTIVITIES = 300
 
 Text = Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
 Moment = Annotated[float, Meta(ge=0, le=1e11)]
-Level = Annotated[int, Meta(ge=0, le=16)]
+Level = Annotated[int, Meta(ge=0, le=MAX_LEVEL)]
 Amount = Annotated[int, Meta(ge=0, lt=1 << 53)]
 
 
-class Host(Struct, frozen=True, order=True, array_like=True):
+class Host(Struct, frozen=True, order=True, array_like=True, gc=False):
     """The host of an alert. Agent 000 stands for many hosts, such as syslog senders, which the name tells apart."""
 
     agent_id: Text
@@ -39,7 +41,7 @@ def name_computer(computer: str, host: Host) -> str:
     return "" if is_same else computer[:MAX_TEXT_CHARS]
 
 
-class Activity(Struct, kw_only=True):
+class Activity(Struct, kw_only=True, gc=False):
     """The alerts of one rule on one host from one source address, within one incident."""
 
     host: Host

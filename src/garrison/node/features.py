@@ -98,7 +98,7 @@ class Features:
         data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies.source, self.alert_search)
         self.incidents = self._make_incidents()
         self.incident_records = IncidentRecordStore(home.logs, context.host_name, clock, self.outputs)
-        self.incidents.add_listener(self.incident_records.add_change)
+        self.incidents.add_listener(self.incident_records.add_change, self.outputs.sends_incidents)
 
     def _make_incidents(self) -> IncidentService:
         context, data = self._context, self._data

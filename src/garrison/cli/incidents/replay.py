@@ -16,8 +16,9 @@ from garrison.cli.terminal.output import print_table
 from garrison.core.errors import StoreError
 from garrison.core.log import join_first, printable
 from garrison.core.times import format_iso_time
+from garrison.history.search.lines import parse_alert_line
 from garrison.incidents.grouping.grouper import Group, Grouper
-from garrison.incidents.grouping.signals import decode_alert_facts, make_signal
+from garrison.incidents.grouping.signals import collect_signals
 from garrison.incidents.model import Host, Incident, describe_reason
 from garrison.outputs.alert_reader import MAX_LINE_BYTES
 
@@ -38,19 +39,19 @@ class Replay:
 
     def add_line(self, line: bytes, number: int) -> None:
         """Group the alert of one line, or report the line as malformed."""
-        try:
-            facts = decode_alert_facts(line)
-            signal = make_signal(facts)
-        except ValueError as error:
+        signals, malformed = collect_signals([line])
+        if malformed:
             self.malformed += 1
             if self.malformed <= MAX_NAMED_LINES:
-                print(f"WARNING: line {number} is no alert: {printable(str(error))}", file=sys.stderr)
+                print(f"WARNING: line {number} is no alert: {printable(malformed[0][1])}", file=sys.stderr)
             return
         self.alerts += 1
+        signal = next(iter(signals), None)
         if signal and (group := self.grouper.add(signal)) and self.keeps_ids:
             self._groups[group.serial] = group
             key = (group.serial, signal.host, signal.rule_id, signal.address)
-            self._ids.setdefault(key, []).append(str(facts.id or f"line {number}"))
+            alert = parse_alert_line(line) or {}
+            self._ids.setdefault(key, []).append(str(alert.get("id") or f"line {number}"))
 
     def list_queue(self) -> list[Incident]:
         """Return the queued incidents, the highest score first. Call it once, at the end."""

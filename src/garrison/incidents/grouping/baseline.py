@@ -60,10 +60,9 @@ class Baseline(Struct):
     def observe(self, signal: Signal, host_count: int) -> None:
         """Count a signal. `host_count` is the number of senders if its host is one, and else that of agents."""
         hour = int(signal.last_at // HOUR_S)
-        share = max(MIN_HOST_ENTRIES, min(MAX_HOST_ENTRIES, MAX_ENTRIES // max(1, host_count)))
-        table = site = self._open_table(signal.host, hour, share)
+        table = site = self._open_table(signal.host, hour, host_count)
         if signal.host.agent_id == ALL_SENDERS.agent_id:
-            site = self._open_table(ALL_SENDERS, hour, share)
+            site = self._open_table(ALL_SENDERS, hour, host_count)
         rule_key = f"rule {signal.rule_id}"
         is_new_here = rule_key not in site
         if _count_hour(site, rule_key, hour):
@@ -79,9 +78,13 @@ class Baseline(Struct):
         if signal.account:
             _count_hour(table, f"account {signal.account}", hour)
 
-    def _open_table(self, host: Host, hour: int, share: int) -> dict[str, Sightings]:
+    def _open_table(self, host: Host, hour: int, host_count: int) -> dict[str, Sightings]:
         """Return a host's table, within its limit. The rules of this hour stay, so that a flood counts them once."""
-        table, limit = self.sightings.setdefault(host, {}), MAX_HOST_ENTRIES if host == ALL_SENDERS else share
+        table = self.sightings.get(host) or self.sightings.setdefault(host, {})
+        if len(table) <= MIN_HOST_ENTRIES:
+            return table
+        share = max(MIN_HOST_ENTRIES, min(MAX_HOST_ENTRIES, MAX_ENTRIES // max(1, host_count)))
+        limit = MAX_HOST_ENTRIES if host == ALL_SENDERS else share
         if len(table) > limit:
 
             def rank(key: str) -> tuple[bool, int, int]:
@@ -133,9 +136,10 @@ class Baseline(Struct):
 
     def is_routine_in_fleet(self, rule_id: str) -> bool:
         """Return True if the rule fires on most hosts most of the time, and was no part of a confirmed attack."""
-        counts = self.get_counts(rule_id)
-        is_usual = counts.hosts >= MIN_FLEET_HOSTS and 2 * counts.host_hours >= self.host_hours
-        return is_usual and not self._is_confirmed(rule_id)
+        counts = self.rules.get(rule_id)
+        if counts is None or counts.hosts < MIN_FLEET_HOSTS or 2 * counts.host_hours < self.host_hours:
+            return False
+        return not self._is_confirmed(rule_id)
 
     def is_usual_address(self, host: Host, address: str) -> bool:
         """Return True if the host often sees this address, as it would see a proxy."""
@@ -160,7 +164,7 @@ def _count_hour(table: dict[str, Sightings], key: str, hour: int) -> bool:
     A late alert of an earlier hour is not counted, because that hour may have been counted already.
     """
     seen = table.get(key) or table.setdefault(key, Sightings())
-    if seen.last_hour - MEMORY_HOURS < hour <= seen.last_hour:
+    if seen.last_hour == hour or seen.last_hour - MEMORY_HOURS < hour < seen.last_hour:
         return False
     seen.hours, seen.last_hour = seen.hours + 1, hour
     return True

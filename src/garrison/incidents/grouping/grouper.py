@@ -10,8 +10,8 @@ Source: docs/incidents.md.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Set
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Set
 
 from msgspec import Struct, field
 
@@ -53,6 +53,8 @@ MAX_GROUP_ACCOUNTS = 32
 MAX_STRONG_HOSTS = 100
 """Hosts of one group that can lead to a join."""
 SWEEP_INTERVAL_S = 300
+MIN_INDEXED_ACTIVITIES = 16
+"""A shorter list of activities is searched without an index."""
 
 _FORMER = "former "
 """The prefix of a key for the group that another one has displaced in an index."""
@@ -102,12 +104,29 @@ class GrouperState(Struct):
     swept_at: float = 0.0
 
 
+class _ActivityIndex:
+    """Finds the activities of one list by host, rule and address. The list may grow, but must not change otherwise."""
+
+    def __init__(self, activities: list[Activity]) -> None:
+        self.activities = activities
+        self._by_key: dict[tuple[Host, str, str], Activity] = {}
+        self._indexed_count = 0
+
+    def find(self, host: Host, rule_id: str, address: str) -> Activity | None:
+        for activity in self.activities[self._indexed_count :]:
+            self._by_key.setdefault((activity.host, activity.rule_id, activity.address), activity)
+        self._indexed_count = len(self.activities)
+        return self._by_key.get((host, rule_id, address))
+
+
 class Grouper:
     """Takes signals, and reports the incidents that changed."""
 
     def __init__(self, state: GrouperState | None = None) -> None:
         self.state = state or GrouperState()
         self._changed: dict[int, Incident] = {}
+        self._indexes: dict[int, _ActivityIndex] = {}
+        """By the serial of a group. They are no part of the state."""
 
     def take_changes(self) -> list[Incident]:
         """Return the incidents that changed since the last call. The grouper goes on changing these objects."""
@@ -116,21 +135,33 @@ class Grouper:
 
     def add(self, signal: Signal) -> Group | None:
         """Count a signal, and return its group; None for routine that belongs to no incident."""
+        return deque(self.add_in_steps([signal]), maxlen=1)[0]
+
+    def add_in_steps(self, signals: Iterable[Signal]) -> Iterator[Group | None]:
+        """Yield the result of `add` for each signal, and None during a pass over all groups, so that a caller can pause."""
+        state, baseline = self.state, self.state.baseline
+        for signal in signals:
+            if self._advance(signal.last_at):
+                yield from self._sweep()
+            self._admit_host(signal)
+            is_sender = signal.host.agent_id == "000"
+            baseline.observe(signal, state.senders if is_sender else len(baseline.sightings) - state.senders)
+            if not baseline.is_routine_in_fleet(signal.rule_id):
+                state.fleet_routine.discard(signal.rule_id)
+                yield self._place(signal)
+                continue
+            if signal.rule_id not in state.fleet_routine:
+                yield from self._begin_fleet_routine(signal.rule_id)
+            yield self._place(signal) if signal.address and self._is_wanted(signal) else None
+
+    def _place(self, signal: Signal) -> Group | None:
         state = self.state
-        self._advance(signal.last_at)
-        self._admit_host(signal)
-        is_sender = signal.host.agent_id == "000"
-        state.baseline.observe(
-            signal, state.senders if is_sender else len(state.baseline.sightings) - state.senders
-        )
-        if self._is_routine_in_fleet(signal.rule_id) and not (signal.address and self._is_wanted(signal)):
-            return None
         group = self._look_up(state.by_source.get(signal.host, {}), signal.address, signal)
         is_routine = state.baseline.is_routine_on_host(signal)
         if is_routine and not (group and group.incident.is_queued):
             return None
         group = group or self._begin_group(signal)
-        activity = group.incident.find_activity(signal.host, signal.rule_id, signal.address)
+        activity = self._find_activity(group, signal.host, signal.rule_id, signal.address)
         has_news = activity is None or (activity.is_routine and not is_routine)
         if activity is None:
             if is_routine and len(group.incident.activities) >= MAX_ACTIVITIES:
@@ -190,6 +221,16 @@ class Grouper:
             state.by_own_address.pop(signal.own_address, None)
             state.by_own_address[signal.own_address] = signal.host
 
+    def _find_activity(self, group: Group, host: Host, rule_id: str, address: str) -> Activity | None:
+        activities = group.incident.activities
+        if len(activities) < MIN_INDEXED_ACTIVITIES:
+            return group.incident.find_activity(host, rule_id, address)
+        index = self._indexes.get(group.serial)
+        # An incident that loses activities gets a new list.
+        if index is None or index.activities is not activities:
+            index = self._indexes[group.serial] = _ActivityIndex(activities)
+        return index.find(host, rule_id, address)
+
     def _resolve(self, serial: int) -> Group | None:
         group = self.state.groups.get(serial)
         while group is not None and group.successor:
@@ -204,9 +245,9 @@ class Grouper:
 
     def _look_up(self, index: dict[str, int], key: str, signal: Signal) -> Group | None:
         """Return the group under `key` that is open at the signal's time."""
-        return self._find_open(index.get(key, 0), signal) or self._find_open(
-            index.get(_FORMER + key, 0), signal
-        )
+        if (serial := index.get(key)) and (group := self._find_open(serial, signal)):
+            return group
+        return self._find_open(serial, signal) if (serial := index.get(_FORMER + key)) else None
 
     def _enter(self, index: dict[str, int], key: str, group: Group, signal: Signal) -> None:
         """Put a group under `key`, and keep the latest group of another time beside it.
@@ -216,7 +257,7 @@ class Grouper:
         if key not in index:
             index[key] = group.serial
             return
-        serials = (index.pop(key), index.pop(_FORMER + key, 0))
+        serials = [serial for serial in (index.pop(key), index.pop(_FORMER + key, 0)) if serial]
         others = (self._resolve(serial) for serial in serials if not self._find_open(serial, signal))
         if former := max(filter(None, others), key=lambda other: other.last_at, default=None):
             index[_FORMER + key] = former.serial
@@ -302,13 +343,18 @@ class Grouper:
         state, address = self.state, signal.address
         if state.baseline.get_counts(signal.rule_id).host_hours <= WIDE_HOSTS:
             return True
-        serials = [state.by_source.get(signal.host, {}).get(address), state.by_link.get(f"address {address}")]
-        if (serial := state.by_link.get(f"account {signal.account}")) and self._is_telling_account(signal):
-            serials.append(serial)
-        for serial in filter(None, serials):
-            if (group := self._find_open(serial, signal)) and group.incident.is_queued:
-                return True
+        if (sources := state.by_source.get(signal.host)) and self._is_queued(sources.get(address), signal):
+            return True
+        if self._is_queued(state.by_link.get(f"address {address}"), signal):
+            return True
+        by_account = state.by_link.get(f"account {signal.account}")
+        if by_account and self._is_telling_account(signal) and self._is_queued(by_account, signal):
+            return True
         return self._find_origin(signal) is not None
+
+    def _is_queued(self, serial: int | None, signal: Signal) -> bool:
+        group = self._find_open(serial, signal) if serial else None
+        return group is not None and group.incident.is_queued
 
     def _find_origin(self, signal: Signal) -> Group | None:
         """Return the incident of the host that has the signal's source address."""
@@ -379,10 +425,9 @@ class Grouper:
 
     def _absorb(self, target: Group, source: Group, link: Link) -> Group:
         incident, merged = target.incident, source.incident
-        rules = {activity.rule_id for activity in incident.activities if not activity.is_routine}
-        has_news = not rules.issuperset(activity.rule_id for activity in merged.activities)
+        has_news = _has_new_rule(incident, merged)
         for activity in merged.activities:
-            if same := incident.find_activity(activity.host, activity.rule_id, activity.address):
+            if same := self._find_activity(target, activity.host, activity.rule_id, activity.address):
                 _extend_activity(
                     same,
                     activity.first_at,
@@ -415,29 +460,28 @@ class Grouper:
 
     # -- routine and time
 
-    def _is_routine_in_fleet(self, rule_id: str) -> bool:
-        """Return True for a rule that fires everywhere. Its local activities then leave the groups."""
-        state = self.state
-        if not state.baseline.is_routine_in_fleet(rule_id):
-            state.fleet_routine.discard(rule_id)
-            return False
-        if rule_id not in state.fleet_routine:
-            state.fleet_routine.add(rule_id)
-            for group in state.groups.values():
-                incident = group.incident
-                if _remove_routine(incident, rule_id):
-                    self._rescore(group)
-                    incident.is_queued = incident.score >= MIN_QUEUED_SCORE
-                    self._publish(group)
-        return True
+    def _begin_fleet_routine(self, rule_id: str) -> Iterator[None]:
+        """Take the local activities of a rule that fires everywhere out of the groups."""
+        self.state.fleet_routine.add(rule_id)
+        for group in self.state.groups.values():
+            incident = group.incident
+            if _remove_routine(incident, rule_id):
+                self._rescore(group)
+                incident.is_queued = incident.score >= MIN_QUEUED_SCORE
+                self._publish(group)
+            yield
 
-    def _advance(self, at: float) -> None:
+    def _advance(self, at: float) -> bool:
+        """Move the grouper's time, and return True if a sweep is due."""
         state = self.state
-        state.now, state.previous_at = max(state.now, min(at, state.previous_at)), at
-        if state.now - state.swept_at >= SWEEP_INTERVAL_S or len(state.groups) >= MAX_GROUPS:
-            state.baseline.age(state.now, state.now - state.swept_at)
-            state.swept_at = state.now
-            self._sweep()
+        if at > state.now and state.previous_at > state.now:
+            state.now = min(at, state.previous_at)
+        state.previous_at = at
+        if state.now - state.swept_at < SWEEP_INTERVAL_S and len(state.groups) < MAX_GROUPS:
+            return False
+        state.baseline.age(state.now, state.now - state.swept_at)
+        state.swept_at = state.now
+        return True
 
     def drop_agents(self, agent_ids: Set[str]) -> None:
         """Forget the open groups in which one of these agents has a part."""
@@ -449,30 +493,28 @@ class Grouper:
         for group in groups:
             group.touched_at = self.state.now - 2 * QUIET_S
         if groups:
-            self._sweep()
+            list(self._sweep())
 
-    def _sweep(self) -> None:
+    def _sweep(self) -> Iterator[None]:
         """Forget the groups that have ended, and all that leads to them."""
-        state = self.state
-        groups = {
-            serial: group
-            for serial, group in state.groups.items()
-            if not group.successor and state.now - group.touched_at <= QUIET_S
-        }
+        state, groups = self.state, dict[int, Group]()
+        self._indexes.clear()
+        for serial, group in state.groups.items():
+            if not group.successor and state.now - group.touched_at <= QUIET_S:
+                groups[serial] = group
+            yield
         if len(groups) > MAX_GROUPS * 3 // 4:
             for group in _rank_groups(groups.values())[MAX_GROUPS // 2 :]:
                 del groups[group.serial]
-        serials = {
-            serial: survivor.serial
-            for serial in state.groups
-            if (survivor := self._resolve(serial)) and survivor.serial in groups
-        }
+        serials: dict[int, int] = {}
         # A flood can bring any number of addresses into one incident, so only its listed ones go on leading to it.
-        listed = {
-            serial: _list_link_keys(group)
-            for serial, group in groups.items()
-            if group.incident.unlisted_count
-        }
+        listed: dict[int, set[str]] = {}
+        for serial, group in state.groups.items():
+            if (survivor := self._resolve(serial)) and survivor.serial in groups:
+                serials[serial] = survivor.serial
+            if serial in groups and group.incident.unlisted_count:
+                listed[serial] = _list_link_keys(group)
+            yield
 
         def keep_open(index: dict[str, int], prefix: str = "") -> dict[str, int]:
             return {
@@ -483,11 +525,11 @@ class Grouper:
             }
 
         state.groups, state.by_link = groups, keep_open(state.by_link)
-        state.by_source = {
-            host: kept
-            for host, sources in state.by_source.items()
-            if (kept := keep_open(sources, "address "))
-        }
+        by_source, state.by_source = state.by_source, {}
+        for host, sources in by_source.items():
+            if kept := keep_open(sources, "address "):
+                state.by_source[host] = kept
+            yield
         state.sender_incidents = [serials[serial] for serial in state.sender_incidents if serial in serials]
         latest = {host: address for address, host in state.by_own_address.items() if host in state.by_source}
         state.by_own_address = {address: host for host, address in latest.items()}
@@ -525,6 +567,17 @@ def _remove_routine(incident: Incident, rule_id: str) -> bool:
             kept.append(activity)
     incident.activities = kept
     return True
+
+
+def _has_new_rule(incident: Incident, merged: Incident) -> bool:
+    """Return True if `merged` has a rule that `incident` lacks, or has only as routine."""
+    missing = {activity.rule_id for activity in merged.activities}
+    for activity in incident.activities:
+        if not missing:
+            break
+        if not activity.is_routine:
+            missing.discard(activity.rule_id)
+    return bool(missing)
 
 
 def _find_strongest(groups: Iterable[Group], host: Host | None) -> Group | None:
@@ -590,8 +643,10 @@ def _extend_activity(
 ) -> None:
     activity.first_at, activity.last_at = min(activity.first_at, first_at), max(activity.last_at, last_at)
     activity.count += count
-    activity.accounts = tuple(filter(None, dict.fromkeys(activity.accounts + accounts)))[:MAX_ACCOUNTS]
-    activity.computers = tuple(dict.fromkeys(activity.computers + computers))[:MAX_COMPUTERS]
+    if accounts != activity.accounts and any(accounts):
+        activity.accounts = tuple(filter(None, dict.fromkeys(activity.accounts + accounts)))[:MAX_ACCOUNTS]
+    if computers != activity.computers:
+        activity.computers = tuple(dict.fromkeys(activity.computers + computers))[:MAX_COMPUTERS]
 
 
 def _drop_least_activities(incident: Incident) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 
@@ -136,7 +135,7 @@ class Case(Struct, frozen=True, kw_only=True, dict=True):
 
 def copy_incident(incident: Incident) -> Incident:
     """Return a copy that later changes of `incident` do not reach."""
-    return replace(incident, activities=list(map(copy.copy, incident.activities)))
+    return replace(incident, activities=list(map(replace, incident.activities)))
 
 
 def _list_first_names(names: Iterable[str]) -> list[str]:

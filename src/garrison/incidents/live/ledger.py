@@ -43,6 +43,8 @@ MAX_SAVED_CHANGES = 1000
 LossKind = Literal["malformed", "deleted", "skipped", "foreign", "dropped", "diverged", "work", "early_work"]
 Changes = list[tuple[ChangeKind, int]]
 
+_NO_NEWS: tuple[frozenset[str], frozenset[Host]] = (frozenset(), frozenset())
+
 
 class Loss(Struct, frozen=True):
     """Alerts or incidents that are missing. `place` is a node, or the agent of dropped incidents."""
@@ -102,17 +104,15 @@ class Ledger(Struct):
             incident_id = self.redirects[incident_id]
         return self.cases.get(incident_id)
 
-    def apply(self, entry: Entry, changes: Changes) -> Iterator[None]:
-        """Apply an entry, and add its changes to `changes`. It yields after each signal, so that a caller can pause."""
+    def apply(self, entry: Entry, changes: Changes) -> Iterator[object]:
+        """Apply an entry, and add its changes to `changes`. It yields after each small step, so that a caller can pause."""
         grouper = Grouper(self.grouping)
         self.began_at = self.began_at or entry.at
         if entry.last_id != self.grouping.last_id:
             self._count_loss(Loss("diverged", ""), entry.at)
         grouper.rewind(entry.at)
         self._skip_pause(entry.at)
-        for signal in entry.signals:
-            grouper.add(signal)
-            yield
+        yield from grouper.add_in_steps(entry.signals)
         if entry.change or entry.merge:
             self.has_only_replayed_work = bool(entry.worked_at) and not self.has_own_work()
         if entry.work_id:
@@ -121,7 +121,7 @@ class Ledger(Struct):
             self._apply_change(entry.change, entry, grouper, changes)
         if entry.merge is not None:
             yield from self._apply_merge(entry.merge, grouper)
-        self._take_over(grouper.take_changes(), entry, changes)
+        yield from self._take_over(grouper.take_changes(), entry, changes)
         for key, cursor in entry.cursors.items():
             self._move_position(key, Position(cursor, entry.at))
         for loss in entry.losses:
@@ -224,22 +224,31 @@ class Ledger(Struct):
 
     # -- the grouper's results
 
-    def _take_over(self, incidents: list[Incident], entry: Entry, changes: Changes) -> None:
-        """Store the changed incidents, and move the work of merged ones to their survivors."""
-        self.redirects |= {item.id: item.merged_into for item in incidents if item.merged_into}
+    def _take_over(self, incidents: list[Incident], entry: Entry, changes: Changes) -> Iterator[None]:
+        """Store the changed incidents, and move the work of merged ones to their survivors.
+
+        All cases change in the last step, so that a reader never sees half of a merge.
+        """
+        redirects = {item.id: item.merged_into for item in incidents if item.merged_into}
         sources: dict[int, list[Case]] = {}
-        for incident in incidents:
-            if incident.merged_into and (case := self.cases.pop(incident.id, None)):
-                survivor = incident.merged_into
-                while survivor in self.redirects:
-                    survivor = self.redirects[survivor]
+        for number, survivor in redirects.items():
+            if case := self.cases.get(number):
+                while successor := redirects.get(survivor) or self.redirects.get(survivor):
+                    survivor = successor
                 sources.setdefault(survivor, []).append(case)
-                changes.append(("merged", incident.id))
+                changes.append(("merged", number))
+        cases: dict[int, Case] = {}
         for incident in incidents:
             if not incident.merged_into:
-                self._update_case(copy_incident(incident), sources.get(incident.id, []), entry, changes)
+                own_sources = sources.get(incident.id, [])
+                cases[incident.id] = self._build_case(copy_incident(incident), own_sources, entry, changes)
+                yield
+        for number in redirects:
+            self.cases.pop(number, None)
+        self.redirects |= redirects
+        self.cases |= cases
 
-    def _update_case(self, incident: Incident, sources: list[Case], entry: Entry, changes: Changes) -> None:
+    def _build_case(self, incident: Incident, sources: list[Case], entry: Entry, changes: Changes) -> Case:
         before, at = self.cases.get(incident.id), entry.at
         case = replace(before or Case(incident=incident), incident=incident, updated_at=at)
         author, key = (entry.merge.asked_by, entry.merge.key) if entry.merge else ("", "")
@@ -254,11 +263,12 @@ class Ledger(Struct):
                     key=key,
                 ),
             )
-        rules, hosts = case.news
         known = (before, *sources) if before else ()
-        for earlier in known:
-            rules, hosts = rules - earlier.news[0], hosts - earlier.news[1]
         new_keys = case.activity_keys.difference(*(earlier.activity_keys for earlier in known))
+        rules, hosts = _NO_NEWS
+        if new_keys:
+            rules = case.news[0].difference(*(earlier.news[0] for earlier in known))
+            hosts = case.news[1].difference(*(earlier.news[1] for earlier in known))
         # A full incident cannot tell a new activity from a repeated one, so each unlisted alert counts as new.
         has_unlisted = incident.unlisted_count > sum(earlier.incident.unlisted_count for earlier in known)
         if case.work.status == "closed" and (new_keys or (has_unlisted and entry.signals)):
@@ -267,13 +277,13 @@ class Ledger(Struct):
             case = case.with_notes([Note(at=at, author="", kind="reopened", text=cause)])
         elif before and before.work == case.work and (new_keys or sources):
             case = replace(case, work=replace(case.work, revision=case.work.revision + 1))
-        self.cases[incident.id] = case
         if before is None or not before.is_listed:
             changes += [("queued", incident.id)] if case.is_listed else []
         elif before.work.status == "closed" and case.work.status != "closed":
             changes.append(("reopened", incident.id))
         elif sources or rules or hosts:
             changes.append(("merged" if sources else "grew", incident.id))
+        return case
 
     # -- limits
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -35,7 +35,13 @@ from garrison.incidents.live.rpc import (
     SavedIncidents,
 )
 from garrison.incidents.live.signal_client import PATIENCE_S, Fetched, SignalClient, describe_loss
-from garrison.incidents.live.store import MAX_JOURNAL_FACTOR, IncidentStore, decode_snapshot, encode_snapshot
+from garrison.incidents.live.store import (
+    MAX_JOURNAL_FACTOR,
+    IncidentStore,
+    decode_snapshot,
+    encode_snapshot,
+    run_in_slices,
+)
 from garrison.incidents.live.work_copy import SavedChange
 from garrison.incidents.live.work_store import WorkStore
 from garrison.incidents.rpc import (
@@ -105,7 +111,7 @@ class IncidentService:
         self._store = IncidentStore(deps.link, deps.clock, deps.entropy, self._report_changes)
         self._work = WorkStore(self._store, deps.saved_changes, deps.clock, deps.entropy)
         self._client = SignalClient(deps.dispatcher, deps.clock, deps.is_restricted, deps.find_agent)
-        self._listeners: list[Listener] = []
+        self._listeners: list[tuple[Listener, Callable[[], bool]]] = []
         self._jobs, self._wakeup = TaskSet("incidents"), Wakeup()
         self._is_new_term = True
         self._is_loaded = False
@@ -114,28 +120,32 @@ class IncidentService:
         """The start and the reason of the present failure of `round` and of `snapshot`."""
         deps.lease.add_holder_listener(self._begin_term)
 
-    def add_listener(self, listener: Listener) -> None:
-        """Call `listener` on the master after each stored change that matters. It must not block or raise.
+    def add_listener(self, listener: Listener, is_listening: Callable[[], bool] = lambda: True) -> None:
+        """Call `listener` on the master after each stored change that matters, while `is_listening` returns True.
 
-        If a master dies between the write and the call, the next one reports the incident as `repeated`.
+        It must not block or raise. If a master dies between the write and the call, the next one reports the
+        incident as `repeated`.
         """
-        self._listeners.append(listener)
+        self._listeners.append((listener, is_listening))
 
-    def _report_changes(self, changes: Changes) -> None:
+    def _report_changes(self, changes: Changes) -> Iterator[None]:
         ledger = self._store.ledger
+        listeners = [listener for listener, is_listening in self._listeners if is_listening()]
         since = min(ledger.began_at, self._now()) - PAST_S
-        for kind, number in changes if self._listeners else ():
+        for kind, number in changes if listeners else ():
             case = ledger.resolve(number)
             if case is not None and (case.is_touched or case.incident.last_at >= since):
                 detail = answers.show_incident(ledger, number, None)
-                for listener in self._listeners:
+                for listener in listeners:
                     listener(kind, detail)
+            yield
 
-    def _repeat_recent_changes(self) -> None:
+    async def _repeat_recent_changes(self) -> None:
         since, cases = self._now() - REPEATED_S, self._store.ledger.cases
         recent = [number for number, case in cases.items() if case.updated_at >= since and case.is_listed]
         recent.sort(key=lambda number: cases[number].updated_at)
-        self._report_changes([("repeated", number) for number in recent[-MAX_REPEATED:]])
+        changes: Changes = [("repeated", number) for number in recent[-MAX_REPEATED:]]
+        await run_in_slices(self._report_changes(changes), self._clock)
 
     def _begin_term(self, holder: str | None) -> None:
         self._is_new_term = True
@@ -156,7 +166,7 @@ class IncidentService:
             if not self._is_loaded and self._deps.restored.exists():
                 await self._restore_at_start()
             if not self._is_loaded:
-                self._repeat_recent_changes()
+                await self._repeat_recent_changes()
             self._is_loaded = True
             yield self._store.ledger
 
@@ -214,7 +224,7 @@ class IncidentService:
 
     @handler
     async def _export_incidents(self, request: ExportIncidents) -> IncidentExport:
-        store = IncidentStore(self._deps.link, self._clock, self._deps.entropy, lambda changes: None)
+        store = IncidentStore(self._deps.link, self._clock, self._deps.entropy, lambda changes: ())
         await store.refresh()
         return IncidentExport(await asyncio.to_thread(encode_snapshot, store.ledger), len(store.ledger.cases))
 

@@ -175,7 +175,8 @@ class SignalClient:
             if now - source.logged_at.get(loss.kind, -PATIENCE_S) >= PATIENCE_S:
                 source.logged_at[loss.kind] = now
                 log.warning("Incidents: %s", describe_loss(loss))
-        size_bytes = len(msgspec.msgpack.encode((admitted, batch.cursor)))
+        size_bytes = batch.size_bytes if source.is_trusted else len(msgspec.msgpack.encode(admitted))
+        size_bytes += len(msgspec.msgpack.encode(batch.cursor))
         self.fetched[key] = Fetched(key, start, batch.cursor, admitted, losses, size_bytes, batch.has_more)
 
     def _decode(self, batch: SignalBatch) -> list[Signal]:
@@ -189,9 +190,10 @@ class SignalClient:
             raise PeerError("its signals are invalid") from error
         at = self._clock.now().timestamp()
         for signal in signals:
-            signal.last_at = min(signal.last_at, at)
-            signal.first_at = min(signal.first_at, signal.last_at)
-            signal.count = max(1, min(signal.count, MAX_SIGNAL_COUNT))
+            if not (signal.first_at <= signal.last_at <= at and 1 <= signal.count <= MAX_SIGNAL_COUNT):
+                signal.last_at = min(signal.last_at, at)
+                signal.first_at = min(signal.first_at, signal.last_at)
+                signal.count = max(1, min(signal.count, MAX_SIGNAL_COUNT))
         return signals
 
     def _admit(self, node: str, signals: list[Signal]) -> list[Signal]:

@@ -11,11 +11,11 @@ from datetime import date, timedelta
 from pathlib import Path
 from typing import Annotated
 
-import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from garrison.alerts.rotation import GZIP_SUFFIX
+from garrison.analysis.native import SignalSums
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.history_info import HistoryKey
 from garrison.core.clock import Clock
@@ -24,7 +24,7 @@ from garrison.core.log import printable
 from garrison.core.rpc import ChunkRequest, Via, rpc
 from garrison.core.zstd import compress_quickly
 from garrison.history.copies.copy_store import CopyStore
-from garrison.incidents.grouping.signals import Signal, collect_signals
+from garrison.incidents.grouping.signals import SIGNAL_PLAN
 from garrison.incidents.model import Text
 from garrison.outputs.alert_reader import AlertFileReader, AlertFiles
 from garrison.outputs.cursor import FileMark, OutputCursor
@@ -104,27 +104,27 @@ class SignalReader:
             (cursor, deleted), self._checked_inode = self._drop_deleted_files(cursor), inode
         reader = self._reader = self._reader or AlertFileReader(self._files, cursor)
         self._cursor, batch = None, SignalBatch(deleted=deleted)
-        collected: dict[tuple[object, ...], Signal] = {}
-        data, read_bytes = b"", 0
+        sums, size_bytes, read_bytes = SignalSums(SIGNAL_PLAN), 0, 0
         while (chunk := reader.read(CHUNK_BYTES)) is not None:
-            end, lines = chunk[0], chunk[1].split(b"\n")
+            end, lines = chunk
             # A mirror may end before the cursor, which must not go back.
-            cursor = cursor.with_file_position(end) if chunk[1] or not self._is_mirror else cursor
-            known = len(collected)
-            signals, malformed = collect_signals(lines[:-1] if not lines[-1] else lines, collected)
-            if malformed:
-                batch = self._count_malformed(batch, end, lines, malformed)
-            data = msgspec.msgpack.encode(signals) if len(signals) > known else data
-            read_bytes += len(chunk[1])
-            if len(signals) >= FULL_BATCH_SIGNALS or len(data) >= full_bytes or read_bytes >= MAX_READ_BYTES:
+            cursor = cursor.with_file_position(end) if lines or not self._is_mirror else cursor
+            known = len(sums)
+            if malformed := sums.add_lines(lines):
+                count, offset, reason = malformed
+                place = replace(end, offset=end.offset - len(lines) + offset)
+                batch = self._count_malformed(batch, count, place, reason)
+            size_bytes = len(sums.pack()) if len(sums) > known else size_bytes
+            read_bytes += len(lines)
+            if len(sums) >= FULL_BATCH_SIGNALS or size_bytes >= full_bytes or read_bytes >= MAX_READ_BYTES:
                 batch = replace(batch, has_more=True)
                 break
         else:
             cursor = self._mark_current_file(cursor) if is_new_file else cursor
         self._cursor = cursor
-        if not collected:
+        if not sums:
             return replace(batch, cursor=cursor)
-        data = msgspec.msgpack.encode(list(collected.values()))
+        data = sums.pack()
         return replace(batch, cursor=cursor, signals=compress_quickly(data), size_bytes=len(data))
 
     def _drop_deleted_files(self, cursor: OutputCursor) -> tuple[OutputCursor, str]:
@@ -146,14 +146,12 @@ class SignalReader:
         path = self._files.alert_file_path(mark)
         return path.exists() or path.with_name(path.name + GZIP_SUFFIX).exists()
 
-    def _count_malformed(
-        self, batch: SignalBatch, end: FileMark, lines: list[bytes], malformed: list[tuple[int, str]]
-    ) -> SignalBatch:
-        index, reason = malformed[0]
-        offset = end.offset - len(b"\n".join(lines[index:]))
-        place = f"{self._files.alert_file_path(end).name}, byte {offset}: {printable(reason, 100)}"[:200]
+    def _count_malformed(self, batch: SignalBatch, count: int, first: FileMark, reason: str) -> SignalBatch:
+        place = f"{self._files.alert_file_path(first).name}, byte {first.offset}: {printable(reason, 100)}"[
+            :200
+        ]
         return replace(
-            batch, malformed_count=batch.malformed_count + len(malformed), malformed=batch.malformed or place
+            batch, malformed_count=batch.malformed_count + count, malformed=batch.malformed or place
         )
 
 

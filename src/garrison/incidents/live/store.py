@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 import msgspec
@@ -42,8 +42,8 @@ SNAPSHOT_AFTER_SIGNALS = 50_000
 MAX_JOURNAL_FACTOR = 10
 """While snapshots fail, the journal grows to this multiple. Then the alerts wait in their files."""
 PART_BYTES = 32 << 20
-SLICE_S = 0.01
-"""The grouping lets other tasks run after this time."""
+SLICE_S = 0.0015
+"""The work on incidents lets other tasks run after this time, because new events wait for it."""
 
 T = TypeVar("T")
 
@@ -62,7 +62,7 @@ class Head(Struct, frozen=True, kw_only=True):
 
 
 class _Snapshot(Struct):
-    """A ledger whose large tables are encoded row by row, because one long call would stop all other threads."""
+    """A ledger whose large tables are encoded row by row, because one long call would stop all other work."""
 
     nonce: bytes
     rest: Ledger
@@ -71,18 +71,43 @@ class _Snapshot(Struct):
     cases: dict[int, Raw]
 
 
+async def run_in_slices(steps: Iterable[object], clock: Clock) -> None:
+    """Take all steps, and let other tasks run before the first one and after each SLICE_S."""
+    await asyncio.sleep(0)
+    pause_at = clock.monotonic() + SLICE_S
+    for _ in steps:
+        if clock.monotonic() > pause_at:
+            await asyncio.sleep(0)
+            pause_at = clock.monotonic() + SLICE_S
+
+
 def encode_snapshot(ledger: Ledger, nonce: bytes = b"") -> bytes:
     """Return a ledger as bytes. A new `nonce` gives the files new digests, so that no late deletion can hit them."""
-    pack, grouping = msgspec.msgpack.encode, ledger.grouping
+    snapshot = _begin_snapshot(ledger, nonce)
+    list(_add_rows(snapshot, ledger))
+    return _finish_snapshot(snapshot)
+
+
+def _begin_snapshot(ledger: Ledger, nonce: bytes) -> _Snapshot:
+    grouping = ledger.grouping
     bare = replace(grouping, groups={}, baseline=replace(grouping.baseline, sightings={}))
-    snapshot = _Snapshot(
-        nonce,
-        replace(ledger, grouping=bare, cases={}),
-        {host: Raw(pack(table)) for host, table in grouping.baseline.sightings.items()},
-        {serial: Raw(pack(group)) for serial, group in grouping.groups.items()},
-        {number: Raw(pack(case)) for number, case in ledger.cases.items()},
-    )
-    return compress_quickly(pack(snapshot))
+    return _Snapshot(nonce, replace(ledger, grouping=bare, cases={}), {}, {}, {})
+
+
+def _add_rows(snapshot: _Snapshot, ledger: Ledger) -> Iterator[None]:
+    yield from _encode_rows(ledger.grouping.baseline.sightings, snapshot.sightings)
+    yield from _encode_rows(ledger.grouping.groups, snapshot.groups)
+    yield from _encode_rows(ledger.cases, snapshot.cases)
+
+
+def _encode_rows(table: Mapping[T, object], rows: dict[T, Raw]) -> Iterator[None]:
+    for key, row in table.items():
+        rows[key] = Raw(msgspec.msgpack.encode(row))
+        yield
+
+
+def _finish_snapshot(snapshot: _Snapshot) -> bytes:
+    return compress_quickly(msgspec.msgpack.encode(snapshot))
 
 
 def decode_snapshot(data: bytes) -> Ledger:
@@ -107,11 +132,12 @@ def _decode(data: bytes | Raw, kind: type[T], *, is_compressed: bool = False) ->
 class IncidentStore:
     """The ledger and its stored form. Callers of `refresh`, `append` and `replace_ledger` hold `lock`.
 
-    `report` receives the changes of each entry that this node has stored. Methods raise `CoordinationError`.
+    `report` receives the changes of each entry that this node has stored, and returns the steps of its work.
+    Methods raise `CoordinationError`.
     """
 
     def __init__(
-        self, link: ClusterLink, clock: Clock, entropy: Entropy, report: Callable[[Changes], None]
+        self, link: ClusterLink, clock: Clock, entropy: Entropy, report: Callable[[Changes], Iterable[object]]
     ) -> None:
         self._link, self._clock, self._entropy, self._report = link, clock, entropy, report
         self.lock = asyncio.Lock()
@@ -180,12 +206,7 @@ class IncidentStore:
         if entry.signals and not load_attack_table.cache_info().currsize:
             await asyncio.to_thread(load_attack_table)
         changes: Changes = []
-        began = self._clock.monotonic()
-        await asyncio.sleep(0)
-        for _ in ledger.apply(entry, changes):
-            if self._clock.monotonic() - began > SLICE_S:
-                await asyncio.sleep(0)
-                began = self._clock.monotonic()
+        await run_in_slices(ledger.apply(entry, changes), self._clock)
         return changes
 
     async def append(self, entry: Entry) -> None:
@@ -208,7 +229,8 @@ class IncidentStore:
         )
         changes = await self._apply(self.ledger, entry)
         self._head, self._signal_count = head, self._signal_count + len(entry.signals)
-        self._report(changes)
+        if changes:
+            await run_in_slices(self._report(changes), self._clock)
 
     async def _write(self, head: Head, writes: Sequence[BucketWrite]) -> list[int]:
         self.is_stale = True
@@ -257,7 +279,10 @@ class IncidentStore:
         async with self.lock:
             await self.refresh()
             ledger, signal_count = self.ledger, self._signal_count
-            data = await asyncio.to_thread(encode_snapshot, ledger, self._entropy.bytes(8))
+            # A thread would keep the GIL for longer than a slice.
+            snapshot = _begin_snapshot(ledger, self._entropy.bytes(8))
+            await run_in_slices(_add_rows(snapshot, ledger), self._clock)
+            data = await asyncio.to_thread(_finish_snapshot, snapshot)
             parts, head = await self._announce_files(data)
         digests = await self._upload(parts)
         async with self.lock:

@@ -1,0 +1,247 @@
+//! Checks JSON and finds its values, without building a tree.
+//!
+//! `crate::json` forgives faults, because it reads logs. This reader is strict, because a damaged alert must be counted.
+//! It accepts only what Python's `json` accepts too: `NaN`, `Infinity`, invalid UTF-8 and half a surrogate pair.
+
+use std::borrow::Cow;
+
+use crate::json::resolve_short_escape;
+use crate::text::{self, has_at, parse_hex, skip_while};
+
+/// A position in a text. Each method returns None if the text is no JSON there.
+pub struct Scanner<'a> {
+    text: &'a [u8],
+    position: usize,
+    /// The closing brackets that `skip_value` still expects.
+    open: Vec<u8>,
+}
+
+/// The text of one value that a scanner has checked.
+#[derive(Clone, Copy)]
+pub struct Value<'a>(&'a [u8]);
+
+impl<'a> Scanner<'a> {
+    pub fn new(text: &'a [u8]) -> Self {
+        Self { text, position: 0, open: Vec::new() }
+    }
+
+    /// Return the next byte that is no white space, and stay before it.
+    pub fn peek(&mut self) -> Option<u8> {
+        loop {
+            match *self.text.get(self.position)? {
+                b' ' | b'\t' | b'\r' | b'\n' => self.position += 1,
+                byte => return Some(byte),
+            }
+        }
+    }
+
+    fn take(&mut self, byte: u8) -> Option<()> {
+        (self.peek()? == byte).then(|| self.position += 1)
+    }
+
+    /// Return the next value, which may have any depth.
+    pub fn read_value(&mut self) -> Option<Value<'a>> {
+        self.capture(Self::skip_value)
+    }
+
+    /// Return the next object. `read_member` gets the name of each member, and must read its value.
+    pub fn read_object(&mut self, mut read_member: impl FnMut(&mut Self, &[u8]) -> Option<()>) -> Option<Value<'a>> {
+        self.read_list(b'{', b'}', |scanner| {
+            scanner.take(b'"')?;
+            let start = scanner.position;
+            let has_escapes = scanner.skip_rest_of_string()?;
+            let name = &scanner.text[start..scanner.position - 1];
+            scanner.take(b':')?;
+            if has_escapes { read_member(scanner, &unescape(name)) } else { read_member(scanner, name) }
+        })
+    }
+
+    fn read_list(
+        &mut self,
+        opening: u8,
+        closing: u8,
+        mut read_item: impl FnMut(&mut Self) -> Option<()>,
+    ) -> Option<Value<'a>> {
+        self.capture(|scanner| {
+            scanner.take(opening)?;
+            if scanner.peek()? != closing {
+                read_item(scanner)?;
+                while scanner.take(b',').is_some() {
+                    read_item(scanner)?;
+                }
+            }
+            scanner.take(closing)
+        })
+    }
+
+    fn capture(&mut self, skip: impl FnOnce(&mut Self) -> Option<()>) -> Option<Value<'a>> {
+        self.peek()?;
+        let start = self.position;
+        skip(self)?;
+        Some(Value(&self.text[start..self.position]))
+    }
+
+    fn skip_value(&mut self) -> Option<()> {
+        loop {
+            let is_complete = self.begin_value()?;
+            if is_complete {
+                while self.open.last().copied().and_then(|closing| self.take(closing)).is_some() {
+                    self.open.pop();
+                }
+                if self.open.is_empty() {
+                    return Some(());
+                }
+                self.take(b',')?;
+            }
+            if self.open.last() == Some(&b'}') {
+                self.take(b'"')?;
+                self.skip_rest_of_string()?;
+                self.take(b':')?;
+            }
+        }
+    }
+
+    /// Return true after a whole value, and false after the opening bracket of a list that has items.
+    fn begin_value(&mut self) -> Option<bool> {
+        let first = self.peek()?;
+        if !matches!(first, b'"' | b'{' | b'[') {
+            return self.skip_number().or_else(|| self.skip_word()).map(|()| true);
+        }
+        self.position += 1;
+        if first == b'"' {
+            return self.skip_rest_of_string().map(|_| true);
+        }
+        let closing = if first == b'{' { b'}' } else { b']' };
+        let is_empty = self.take(closing).is_some();
+        self.open.extend((!is_empty).then_some(closing));
+        Some(is_empty)
+    }
+
+    fn skip_word(&mut self) -> Option<()> {
+        let words = ["true", "false", "null", "NaN", "Infinity", "-Infinity"];
+        self.position += words.iter().find(|word| has_at(self.text, self.position, word))?.len();
+        Some(())
+    }
+
+    fn skip_number(&mut self) -> Option<()> {
+        let text = self.text;
+        let skip_digits = |at| Some(skip_while(text, at, |byte| byte.is_ascii_digit())).filter(|&end| end > at);
+        let first = self.position + usize::from(text.get(self.position) == Some(&b'-'));
+        let mut end = if text.get(first) == Some(&b'0') { first + 1 } else { skip_digits(first)? };
+        if text.get(end) == Some(&b'.') {
+            end = skip_digits(end + 1)?;
+        }
+        if matches!(text.get(end), Some(b'e' | b'E')) {
+            end = skip_digits(end + 1 + usize::from(matches!(text.get(end + 1), Some(b'+' | b'-'))))?;
+        }
+        self.position = end;
+        Some(())
+    }
+
+    /// Go behind the closing quote, and return true if the string has escapes.
+    #[inline]
+    fn skip_rest_of_string(&mut self) -> Option<bool> {
+        let mut has_escapes = false;
+        loop {
+            self.position += count_plain_bytes(&self.text[self.position..]);
+            match &self.text[self.position..] {
+                [b'"', ..] => break,
+                [b'\\', letter, ..] if resolve_short_escape(*letter).is_some() => self.position += 2,
+                rest => self.position += read_code(rest).map(|_| 6)?,
+            }
+            has_escapes = true;
+        }
+        self.position += 1;
+        Some(has_escapes)
+    }
+}
+
+/// Return the number of bytes before the first quote, backslash or control byte.
+///
+/// Most strings of an alert are short, so this tests eight bytes as one number, which also tells the position.
+#[inline]
+fn count_plain_bytes(text: &[u8]) -> usize {
+    const EACH: u64 = u64::from_le_bytes([1; 8]);
+    let mark_below = |word: u64, limit: u64| word.wrapping_sub(EACH * limit) & !word & (EACH * 0x80);
+    let mark_equal = |word: u64, byte: u8| mark_below(word ^ (EACH * u64::from(byte)), 1);
+    let mut count = 0;
+    while let Some(&chunk) = text[count..].first_chunk() {
+        let word = u64::from_le_bytes(chunk);
+        let marks = mark_below(word, 0x20) | mark_equal(word, b'"') | mark_equal(word, b'\\');
+        if marks != 0 {
+            return count + marks.trailing_zeros() as usize / 8;
+        }
+        count += 8;
+    }
+    skip_while(text, count, |byte| byte >= 0x20 && byte != b'"' && byte != b'\\')
+}
+
+impl<'a> Value<'a> {
+    pub fn scan(self) -> Scanner<'a> {
+        Scanner::new(self.0)
+    }
+
+    pub fn is_object(self) -> bool {
+        self.0.starts_with(b"{")
+    }
+
+    /// Return false for `null`, `false`, zero, and an empty string or list.
+    pub fn is_set(self) -> bool {
+        match self.0 {
+            b"null" | b"false" => false,
+            [b'"', inner @ .., _] => !inner.is_empty(),
+            [b'{' | b'[', inner @ .., _] => Scanner::new(inner).peek().is_some(),
+            other => text::parse(other) != Some(0.0),
+        }
+    }
+
+    /// Return the text of a string. Invalid UTF-8 becomes U+FFFD, and half a surrogate pair becomes `?`.
+    pub fn to_text(self) -> Option<Cow<'a, str>> {
+        let [b'"', inner @ .., _] = self.0 else { return None };
+        Some(match std::str::from_utf8(inner) {
+            Ok(text) if !inner.contains(&b'\\') => text.into(),
+            _ => String::from_utf8_lossy(&unescape(inner)).into_owned().into(),
+        })
+    }
+
+    /// Return a whole number, which may be written as a string.
+    pub fn to_whole_number(self) -> Option<i64> {
+        let text = self.to_text();
+        let digits = text.as_deref().map_or(self.0, str::as_bytes);
+        let mut scanner = Scanner::new(digits);
+        scanner.skip_number().filter(|()| scanner.position == digits.len())?;
+        let from_float =
+            || text::parse(digits).filter(|number: &f64| number.fract() == 0.0).map(|number| number as i64);
+        text::parse(digits).or_else(from_float)
+    }
+
+    /// Call `visit` with each string of an array. Return None for another value, or for another element.
+    pub fn visit_texts(self, mut visit: impl FnMut(Cow<'a, str>)) -> Option<()> {
+        self.scan().read_list(b'[', b']', |scanner| scanner.read_value()?.to_text().map(&mut visit)).map(drop)
+    }
+}
+
+/// Return the number of the escape `\uXXXX` at the start of the text.
+fn read_code(text: &[u8]) -> Option<u32> {
+    parse_hex(text.strip_prefix(b"\\u")?.get(..4)?)
+}
+
+/// Return the bytes that the inside of a checked string stands for.
+fn unescape(mut raw: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(raw.len());
+    while let Some(position) = memchr::memchr(b'\\', raw) {
+        out.extend_from_slice(&raw[..position]);
+        raw = &raw[position..];
+        let (code, length) = match (read_code(raw), raw.get(6..).and_then(read_code)) {
+            (Some(high @ 0xD800..0xDC00), Some(low @ 0xDC00..0xE000)) => {
+                (0x10000 + ((high - 0xD800) << 10) + (low - 0xDC00), 12)
+            }
+            (Some(code), _) => (code, 6),
+            (None, _) => (resolve_short_escape(raw[1]).expect("the scanner has checked it").into(), 2),
+        };
+        out.extend(char::from_u32(code).unwrap_or('?').encode_utf8(&mut [0; 4]).bytes());
+        raw = &raw[length..];
+    }
+    out.extend_from_slice(raw);
+    out
+}
