@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! socket ─▶ intake ─▶ envelope ─▶ arrival
-//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records
+//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records ─▶ signals
 //!               │       │   │   └ sigma
 //!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
 //! ```

@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from functools import lru_cache
-from typing import Annotated, Any
+from typing import Any
 
 import msgspec
-from msgspec import Meta, Struct, field
+from msgspec import Struct, field
 
 from garrison.alerts.plain_alert import to_plain_line
 from garrison.core.addresses import parse_ip_address
@@ -18,11 +18,7 @@ from garrison.incidents.grouping.signals import Signal
 from garrison.incidents.model import (
     MAX_TECHNIQUES,
     MAX_TEXT_CHARS,
-    Amount,
     Host,
-    Level,
-    Moment,
-    Text,
     name_computer,
 )
 

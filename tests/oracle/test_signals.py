@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import lzma
 import random
 from collections.abc import Sequence
 from typing import Any
@@ -46,6 +47,14 @@ def corpus_alerts() -> list[bytes]:
 def test_the_signals_of_all_corpus_logs_equal_the_oracle(corpus_alerts: list[bytes]) -> None:
     assert len(collect_signals(corpus_alerts)[0]) > 500
     compare(corpus_alerts)
+
+
+@pytest.mark.parametrize("name", ["ait_wazuh", "apt29_sigma", "socbed_sigma"])
+def test_the_signals_of_the_labeled_recordings_equal_the_oracle(name: str) -> None:
+    rows = lzma.decompress(reference_path(f"triage/{name}.jsonl.xz").read_bytes()).splitlines()
+    lines = [json.dumps(json.loads(row)["alert"]).encode() for row in rows]
+    assert collect_signals(lines)[0]
+    compare(lines)
 
 
 def test_damaged_alerts_count_as_in_the_oracle(corpus_alerts: list[bytes]) -> None:
@@ -154,6 +163,13 @@ def make_line(members: list[tuple[str, Any]]) -> bytes:
 def test_each_value_of_a_member_counts_as_in_the_oracle(path: str) -> None:
     for value in (*TEXTS, *ODD):
         compare([make_line([("data.srcuser", "other"), (FIELDS.escapes_mark, True), (path, value)])])
+
+
+@pytest.mark.parametrize("mark", [FIELDS.escapes_mark, FIELDS.manager])
+def test_a_description_that_quotes_windows_values_equals_the_oracle(mark: str) -> None:
+    for value in TEXTS:
+        values = [("data.win.eventdata.user", value), ("data.win.a.b", r"A\\b"), ("data.win.c", r"A\\b&lt;")]
+        compare([make_line([(mark, True), *values, (FIELDS.description, rf"{value} A\\b&lt;" * 300)])])
 
 
 @pytest.mark.parametrize("paths", [PATHS, WINDOWS_PATHS])

@@ -156,7 +156,7 @@ impl<'a> Alert<'a> {
     fn write_key(&self, key: &mut Packer, fields: &Fields) {
         key.0.clear();
         key.string(&self.agent_id).string(&self.host_name).string(&self.computer).string(&self.rule_id);
-        key.string(&self.account).float(self.at.div_euclid(fields.span_s));
+        key.string(&self.account).float((self.at / fields.span_s).floor());
         match self.address {
             Some(IpAddr::V4(address)) => key.raw(&address.octets()),
             Some(IpAddr::V6(address)) => key.raw(&address.octets()),
@@ -166,10 +166,11 @@ impl<'a> Alert<'a> {
 
     fn begin_sum(self, fields: &Fields, members: &Members<'a>) -> Sum {
         const SIGNAL_MEMBERS: usize = 13;
+        const USUAL_OTHER_BYTES: usize = 128;
         let format = |address: Option<IpAddr>| address.map(|address| address.to_string()).unwrap_or_default();
         let description = members.get(&fields.description).and_then(Value::to_text).unwrap_or_default();
-        let description = cut(self.windows.replace_quoted(description), fields.max_text_chars);
-        let mut out = Packer::default();
+        let description = cut(self.windows.replace_quoted(description, fields.max_text_chars), fields.max_text_chars);
+        let mut out = Packer(Vec::with_capacity(description.len() + USUAL_OTHER_BYTES));
         out.array(SIGNAL_MEMBERS).array(2).string(&self.agent_id).string(&self.host_name).string(&self.rule_id);
         out.string(&format(self.address)).string(&self.account).integer(self.level).string(&description);
         out.array(self.techniques.len());

@@ -28,10 +28,11 @@ impl<'a> Scanner<'a> {
     /// Return the next byte that is no white space, and stay before it.
     pub fn peek(&mut self) -> Option<u8> {
         loop {
-            match *self.text.get(self.position)? {
-                b' ' | b'\t' | b'\r' | b'\n' => self.position += 1,
-                byte => return Some(byte),
+            let byte = *self.text.get(self.position)?;
+            if byte > b' ' || !matches!(byte, b' ' | b'\t' | b'\r' | b'\n') {
+                return Some(byte);
             }
+            self.position += 1;
         }
     }
 
@@ -139,19 +140,19 @@ impl<'a> Scanner<'a> {
     }
 
     /// Go behind the closing quote, and return true if the string has escapes.
-    #[inline]
+    #[inline(always)]
     fn skip_rest_of_string(&mut self) -> Option<bool> {
-        let mut has_escapes = false;
+        let (mut position, mut has_escapes) = (self.position, false);
         loop {
-            self.position += count_plain_bytes(&self.text[self.position..]);
-            match &self.text[self.position..] {
+            position += count_plain_bytes(&self.text[position..]);
+            match &self.text[position..] {
                 [b'"', ..] => break,
-                [b'\\', letter, ..] if resolve_short_escape(*letter).is_some() => self.position += 2,
-                rest => self.position += read_code(rest).map(|_| 6)?,
+                [b'\\', letter, ..] if resolve_short_escape(*letter).is_some() => position += 2,
+                rest => position += read_code(rest).map(|_| 6)?,
             }
             has_escapes = true;
         }
-        self.position += 1;
+        self.position = position + 1;
         Some(has_escapes)
     }
 }
@@ -159,7 +160,7 @@ impl<'a> Scanner<'a> {
 /// Return the number of bytes before the first quote, backslash or control byte.
 ///
 /// Most strings of an alert are short, so this tests eight bytes as one number, which also tells the position.
-#[inline]
+#[inline(always)]
 fn count_plain_bytes(text: &[u8]) -> usize {
     const EACH: u64 = u64::from_le_bytes([1; 8]);
     let mark_below = |word: u64, limit: u64| word.wrapping_sub(EACH * limit) & !word & (EACH * 0x80);

@@ -11,6 +11,8 @@ use crate::decoders::windows_values::unescape_value;
 
 /// Deeper values do not tell the form of an alert, and stay escaped in its description.
 const MAX_DEPTH: usize = 256;
+/// Values beyond this total stay escaped in a description. A node writes no alert with so many.
+const MAX_QUOTED_BYTES: usize = 2 << 20;
 
 /// The Windows values of one alert. Most alerts need no look at all of them, so that look happens on demand.
 pub struct WindowsValues<'a> {
@@ -36,19 +38,31 @@ impl<'a> WindowsValues<'a> {
         }
     }
 
-    /// Return a rule's description with the plain form of each value that it quotes.
-    pub fn replace_quoted(&self, description: Cow<'a, str>) -> Cow<'a, str> {
+    /// Return a rule's description with the plain form of each value that it quotes, up to `max_count` times.
+    pub fn replace_quoted(&self, description: Cow<'a, str>, max_count: usize) -> Cow<'a, str> {
         if self.object.is_none() || !self.is_escaped() {
             return description;
         }
-        let short = self.list_texts().iter().filter(|text| text.len() <= description.len());
+        let mut total_bytes = 0;
+        let short = self.list_texts().iter().filter(|text| text.len() <= description.len()).take_while(|text| {
+            total_bytes += text.len();
+            total_bytes <= MAX_QUOTED_BYTES
+        });
         let (escaped, plain): (Vec<_>, Vec<_>) = short.filter_map(|text| Some((&**text, unescape(text)?))).unzip();
         if escaped.is_empty() {
             return description;
         }
         let mut builder = AhoCorasick::builder();
         builder.match_kind(MatchKind::LeftmostLongest).kind(Some(AhoCorasickKind::NoncontiguousNFA)).prefilter(false);
-        builder.build(escaped).expect("a line is too short to fill it").replace_all(&description, &plain).into()
+        let values = builder.build(escaped).expect("the values are bounded");
+        // Each search may read to the end of the longest value, so their number needs a bound.
+        let (mut replaced, mut count) = (String::new(), 0);
+        values.replace_all_with(&description, &mut replaced, |quoted, _, out| {
+            out.push_str(&plain[quoted.pattern()]);
+            count += 1;
+            count < max_count
+        });
+        replaced.into()
     }
 
     fn is_escaped(&self) -> bool {

@@ -37,6 +37,7 @@ class AlertFiles:
     def __init__(self, logs: Path, stream: OutputStream = ALERTS_JSON) -> None:
         self._logs = logs
         self._stream = stream
+        self._link = logs / stream.link_path
 
     def alert_file_path(self, position: FileMark) -> Path:
         """Return the path of the alert file that `position` refers to, without the `.gz` suffix."""
@@ -44,7 +45,7 @@ class AlertFiles:
 
     def current_inode(self) -> int:
         """Return the inode of the file that the node writes to; 0 if there is none."""
-        return _read_inode(self._logs / self._stream.link_path)
+        return _read_inode(self._link)
 
     def list_read_positions(self, cursor: OutputCursor) -> list[FileMark]:
         """Return the cursor's position in each alert file that may have unread lines, oldest file first.

@@ -275,3 +275,21 @@ async def test_an_activity_across_a_change_of_groups_shows_each_group_one_of_its
     assert (await lab.page(restriction=later)).total == 0
     assert (await lab.change(1, note="x", restriction=present)).failed[1].code == rpc.INCIDENT_FORBIDDEN
     assert (await lab.change(1, note="x", restriction=always)).changed
+
+
+def test_a_reader_sees_no_half_of_a_join_while_an_entry_is_applied() -> None:
+    def make_entry(*sources: tuple[int, str, str]) -> Entry:
+        lines = [
+            alert_line(
+                host=host, rule={"id": str(host), "level": 10}, data={"srcip": address, "dstuser": account}
+            )
+            for host, address, account in sources
+        ]
+        return Entry(at=START, last_id=state.grouping.last_id, signals=collect_signals(lines)[0])
+
+    state = Ledger()
+    list(state.apply(make_entry((1, "192.0.2.1", ""), (2, "192.0.2.2", "ann"), (3, "", "")), []))
+    before = dict(state.cases)
+    for _ in state.apply(make_entry((3, "", ""), (4, "192.0.2.1", "ann")), []):
+        assert (state.cases, state.redirects) == (before, {})
+    assert (state.cases.keys(), state.redirects) == ({1, 3}, {2: 1})

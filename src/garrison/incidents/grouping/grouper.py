@@ -138,7 +138,7 @@ class Grouper:
         return deque(self.add_in_steps([signal]), maxlen=1)[0]
 
     def add_in_steps(self, signals: Iterable[Signal]) -> Iterator[Group | None]:
-        """Yield the result of `add` for each signal, and None during a pass over all groups, so that a caller can pause."""
+        """Yield the result of `add` for each signal, and None in each pass over all groups. A caller may pause."""
         state, baseline = self.state, self.state.baseline
         for signal in signals:
             if self._advance(signal.last_at):

@@ -105,7 +105,7 @@ class Ledger(Struct):
         return self.cases.get(incident_id)
 
     def apply(self, entry: Entry, changes: Changes) -> Iterator[object]:
-        """Apply an entry, and add its changes to `changes`. It yields after each small step, so that a caller can pause."""
+        """Apply an entry, and add its changes to `changes`. It yields after each step, so that a caller can pause."""
         grouper = Grouper(self.grouping)
         self.began_at = self.began_at or entry.at
         if entry.last_id != self.grouping.last_id:

@@ -110,7 +110,9 @@ class IncidentService:
         self._deps, self._clock = deps, deps.clock
         self._store = IncidentStore(deps.link, deps.clock, deps.entropy, self._report_changes)
         self._work = WorkStore(self._store, deps.saved_changes, deps.clock, deps.entropy)
-        self._client = SignalClient(deps.dispatcher, deps.clock, deps.is_restricted, deps.find_agent)
+        self._client = SignalClient(
+            deps.link.node_name, deps.dispatcher, deps.clock, deps.is_restricted, deps.find_agent
+        )
         self._listeners: list[tuple[Listener, Callable[[], bool]]] = []
         self._jobs, self._wakeup = TaskSet("incidents"), Wakeup()
         self._is_new_term = True

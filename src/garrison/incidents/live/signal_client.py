@@ -24,7 +24,12 @@ from garrison.core.times import DAY_S
 from garrison.core.zstd import decompress_exactly
 from garrison.incidents.grouping.signals import Signal
 from garrison.incidents.live.ledger import Loss, Position
-from garrison.incidents.live.signal_server import MAX_BATCH_SIGNALS, ReadSignals, SignalBatch
+from garrison.incidents.live.signal_server import (
+    FULL_BATCH_BYTES,
+    MAX_BATCH_SIGNALS,
+    ReadSignals,
+    SignalBatch,
+)
 from garrison.incidents.model import Host
 from garrison.outputs.cursor import OutputCursor
 
@@ -81,12 +86,13 @@ class SignalClient:
 
     def __init__(
         self,
+        node_name: str,
         dispatcher: Dispatcher,
         clock: Clock,
         is_restricted: Callable[[str], bool],
         find_agent: Callable[[str, str], str | None],
     ) -> None:
-        self._dispatcher, self._clock = dispatcher, clock
+        self._node_name, self._dispatcher, self._clock = node_name, dispatcher, clock
         self._is_restricted, self._find_agent = is_restricted, find_agent
         self._tasks = TaskSet("signals")
         self._sources: dict[str, _Source] = {}
@@ -132,15 +138,19 @@ class SignalClient:
             request = ReadSignals(
                 cursor=start or next(inherited, None),
                 copy=key if is_mirror else None,
-                length=min(
-                    COMPRESSION_RATIO * self._dispatcher.transfers.window_bytes(places[key][1]), 512 << 10
-                ),
+                length=self._choose_length(places[key][1]),
             )
             source.task = self._tasks.start(
                 self._fetch(key, source, places[key][1], request, start), name=key
             )
             tasks.append(source.task)
         return tasks
+
+    def _choose_length(self, server: str) -> int:
+        """Return the bytes of signals to ask for. Small batches sum fewer alerts, and each costs a write."""
+        if server == self._node_name:
+            return FULL_BATCH_BYTES
+        return min(COMPRESSION_RATIO * self._dispatcher.transfers.window_bytes(server), 512 << 10)
 
     async def _fetch(
         self, key: str, source: _Source, server: str, request: ReadSignals, start: OutputCursor | None
