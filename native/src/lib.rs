@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! socket ─▶ intake ─▶ envelope ─▶ arrival
-//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records
+//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records ─▶ signals
 //!               │       │   │   └ sigma
 //!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
 //! ```
@@ -27,6 +27,7 @@ pub mod records;
 pub mod rules;
 pub mod sharing;
 pub mod sigma;
+pub mod signals;
 pub mod system;
 pub mod text;
 pub mod verdict;

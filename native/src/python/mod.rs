@@ -11,6 +11,7 @@ mod reader;
 mod records;
 mod session;
 mod sigma;
+mod signals;
 mod values;
 
 use pyo3::create_exception;
@@ -65,6 +66,8 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<session::Session>()?;
     module.add_class::<session::Loader>()?;
     module.add_function(wrap_pyfunction!(release_free_memory, module)?)?;
+    module.add_class::<signals::SignalPlan>()?;
+    module.add_class::<signals::SignalSums>()?;
     intake::add_to(module)?;
     sigma::add_to(module)?;
     patterns::add_to(module)
