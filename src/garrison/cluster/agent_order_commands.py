@@ -36,7 +36,7 @@ from garrison.cluster.rpc.agents import (
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import Refused
 from garrison.core.log import printable
-from garrison.ingest.ports import AgentTraffic
+from garrison.ingest.traffic import AgentTraffic
 from garrison.wire import control
 
 MAX_RESPONSE_BYTES = 50_000

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Annotated, Protocol
+from typing import Protocol
 
-from msgspec import Meta, Struct
+from msgspec import Struct
 
 from garrison.analysis.native import Arrivals
 from garrison.core.clock import Clock
@@ -22,17 +22,6 @@ from garrison.wire.keepalive import Keepalive
 
 AfterWritten = Callable[[Callable[[], None]], None]
 """A function that registers a callback, which runs once all events submitted so far are analyzed and written."""
-
-
-class AgentTraffic(Struct, frozen=True):
-    """The numbers of messages that one connection of an agent has sent. `since` is seconds since 1970."""
-
-    since: Annotated[int, Meta(ge=0, lt=1 << 36)] = 0
-    event: Count = 0
-    keepalive: Count = 0
-    request: Count = 0
-    shutdown: Count = 0
-    startup: Count = 0
 
 
 class IntakeReport(Struct, frozen=True):

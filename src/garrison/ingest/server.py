@@ -20,9 +20,10 @@ from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.ingest.agent_requests import CANNOT_SEND
 from garrison.ingest.handover import NODE_STOPPING_REASON
 from garrison.ingest.listener import AgentPort, compute_max_agent_connections
-from garrison.ingest.ports import AgentServerDependencies, AgentTraffic, IntakeReport
+from garrison.ingest.ports import AgentServerDependencies, IntakeReport
 from garrison.ingest.session_driver import SessionDriver
 from garrison.ingest.socket_tables import count_tables
+from garrison.ingest.traffic import AgentTraffic
 from garrison.registry.model import Agent
 
 log = ProgramAdapter(__name__, "wazuh-remoted")

@@ -12,7 +12,7 @@ from datetime import UTC, date, datetime
 from typing import Any
 
 from garrison.cluster.rpc.nodes import OwnStatus
-from garrison.ingest.ports import AgentTraffic
+from garrison.ingest.traffic import AgentTraffic
 
 MAX_HOURS = 24 * 15
 """Number of hourly event counts that are kept in memory. It covers each weekday twice, for the weekly averages."""

@@ -6,7 +6,7 @@ import asyncio
 from typing import Protocol
 
 from garrison.core.tasks import Stop
-from garrison.ingest.ports import AgentTraffic
+from garrison.ingest.traffic import AgentTraffic
 from garrison.registry.model import Agent
 
 

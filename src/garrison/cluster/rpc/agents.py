@@ -9,7 +9,7 @@ from msgspec import Meta, Struct, field
 
 from garrison.core.errors import Refused
 from garrison.core.rpc import Acknowledged, Document, PlainNames, Request, Via, max_length_constraint, rpc
-from garrison.ingest.ports import AgentTraffic
+from garrison.ingest.traffic import AgentTraffic
 
 AGENT_REQUEST_TIMEOUT_S = 70.0
 """Timeout for an agent's response that is relayed through another node."""

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 
 from garrison.analysis.native import Arrivals, Channel
 from garrison.core.log import printable
-from garrison.ingest.ports import AgentTraffic
 from garrison.ingest.protocol.effects import (
     AdmitAgent,
     AgentEnded,
@@ -24,6 +23,7 @@ from garrison.ingest.protocol.effects import (
     RefusedVersion,
     SendMessage,
 )
+from garrison.ingest.traffic import AgentTraffic
 from garrison.registry.model import Agent
 from garrison.wire import control
 from garrison.wire.enroll_line import HIGHER_VERSION
