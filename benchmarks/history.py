@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import socket
 import subprocess
 import sys
 import tempfile
@@ -31,7 +30,6 @@ from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, DayFile, OutputStream
 from garrison.alerts.spool_record import format_spool_record
 from garrison.cli.terminal.output import format_table
-from garrison.core.process import ParentChannel
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS
@@ -53,6 +51,18 @@ SEARCHES = {
     "newest": ("newest 50 of all alerts, 7 days", "-"),
     "events": ("events of one address, 1 day", "-"),
 }
+_ROUND = """
+import pathlib, sys, time
+from garrison.history.sealer import seal_due_files
+from garrison.history.upkeep_store import scan_local_history_folders
+print(time.process_time())  # a node has this start behind it
+logs, now_ms = pathlib.Path(sys.argv[1]), int(sys.argv[2])
+faults = list(seal_due_files(logs, now_ms, int(sys.argv[3])))
+if any(survey.find_segments_to_merge() for survey in scan_local_history_folders(logs, now_ms)):
+    from garrison.history.merger import merge_due_segments
+    faults += merge_due_segments(logs, now_ms)
+sys.stdout.writelines(faults)
+"""
 
 
 def _file(logs: Path, stream: OutputStream, day: date = FIRST_DAY) -> Path:
@@ -62,22 +72,18 @@ def _file(logs: Path, stream: OutputStream, day: date = FIRST_DAY) -> Path:
 
 
 def _run_sealer(logs: Path, at: float, costs: Counter[str]) -> None:
-    """Start the sealer as long as a node would, and add its costs."""
+    """Seal and merge as long as a node would, and add the costs. A process of its own shows the memory."""
     now_ms = int(at * 1000)
     while any(
         each.find_files_to_seal(DAY_S) or each.find_segments_to_merge()
         for each in scan_local_history_folders(logs, now_ms)
     ):
-        command = [sys.executable, "-m", "garrison.history.sealer", str(logs)]
-        mine, theirs = socket.socketpair()
-        with mine, subprocess.Popen(command, stdin=theirs) as child:
-            theirs.close()
-            channel = ParentChannel(mine)
-            channel.send(b"%d %d" % (now_ms, DAY_S))
-            mine.shutdown(socket.SHUT_WR)
-            faults, (_, status, usage) = list(filter(None, channel)), os.wait4(child.pid, 0)
+        command = [sys.executable, "-c", _ROUND, str(logs), str(now_ms), str(DAY_S)]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
+            assert child.stdout is not None
+            (start_s, *faults), (_, status, usage) = child.stdout.readlines(), os.wait4(child.pid, 0)
         assert not (faults or status), faults
-        costs["seal_s"] += usage.ru_utime + usage.ru_stime
+        costs["seal_s"] += usage.ru_utime + usage.ru_stime - float(start_s)
         costs["seal_mb"] = max(costs["seal_mb"], usage.ru_maxrss // 1024)
 
 

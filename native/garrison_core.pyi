@@ -5,6 +5,7 @@ the core, except that a batch lists its failed events.
 """
 
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any, Final, Literal, final
 
 from garrison.alerts.plan import SinkPlan
@@ -24,6 +25,8 @@ ROW_BYTES: Final[int]
 """The size of one checkpoint, the time for which it is kept, and the storage that it takes besides its data."""
 MAX_DIFFERENCE_BYTES: Final[int]
 MAX_DYNAMIC_FIELDS: Final[int]
+MAX_WORDS: Final[int]
+"""The most words in the index of a segment. A segment with more different words gets no index."""
 MAX_RECORD_EVENTS: Final[int]
 
 _Trace = list[
@@ -210,6 +213,31 @@ class Analyzer:
 
     def count_earlier_events(self, rule_number: int, event: Event) -> int:
         """Return the events that a composite rule counts for the event that was evaluated last."""
+
+@final
+class HistoryWriter:
+    """Writes a Parquet file of alerts or events, without the GIL. It raises `OSError` or `CoreFault`, and is then closed."""
+
+    def __new__(
+        cls,
+        path: Path,
+        kind: str,
+        columns: Sequence[tuple[str, str, tuple[str, ...]]],
+        *,
+        required_texts: Sequence[bytes] | None = None,
+        in_background: bool = False,
+    ) -> HistoryWriter:
+        """Create or empty the file. `in_background` gives the work to the core's thread of low priority.
+
+        With `required_texts` the file serves one search: it is hardly compressed, keeps the order of the lines, and gets
+        no index. Lines that lack one of these lowercase texts are left out.
+        """
+
+    def add(self, block: bytes) -> None:
+        """Add lines of alerts.json, or records of the spool. Damaged ones are counted."""
+
+    def finish(self) -> tuple[int, int, list[int], bytes | None, bytes | None]:
+        """Complete the file, and return the members of a `WrittenFile`."""
 
 @final
 class RecordWriter:

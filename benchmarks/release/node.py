@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
 import tempfile
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from garrison.bench.usage import UsageReading, compute_usage_between_readings, s
 from garrison.core.errors import Refused
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.reader import HistoryReader
+from garrison.history.sealer import THREAD_NAME
 from garrison.history.segments import Kind, select_active_segments
 
 AGENTS = 1_000
@@ -33,7 +35,13 @@ WINDOWS_BASE_RULE = 60_000
 
 _JOURNAL_PAUSES = ("The event journal is not written", "The event journal cannot be written")
 
-Readings = dict[int, UsageReading]
+
+@dataclass(frozen=True, slots=True)
+class Readings:
+    """The usage of a node's processes, and the part of their CPU time that sealing threads took."""
+
+    processes: dict[int, UsageReading]
+    sealing_threads_s: float
 
 
 @dataclass(slots=True)
@@ -54,6 +62,11 @@ class MeasuredNode:
             raise Refused(f"{self.build.name}: {self.run.result.problems[0]}")
         self.run.follower.start()
 
+    def read_usage(self) -> Readings:
+        """Return the usage so far. The sealing threads last as long as the node, so none of their time is lost."""
+        processes = self.run.read_process_usage()
+        return Readings(processes, sum(map(_read_sealing_threads_s, processes)))
+
     async def watch_memory(self) -> None:
         """Keep `peak_bytes` at the highest memory of all processes, until the task is canceled."""
         while True:
@@ -67,15 +80,15 @@ class MeasuredNode:
         return sum(segment.records for segment in select_active_segments(segments))
 
     async def wait_until_sealed(self, events: int) -> None:
-        """Return when `events` events and all alerts are sealed, and the history's processes have come to rest."""
+        """Return when `events` events and all alerts are sealed, and the history's work has come to rest."""
 
         async def is_done() -> bool:
-            before = self.run.read_process_usage()
+            before = self.read_usage()
             await asyncio.sleep(1.0)
             return (
                 self.count_sealed("events") >= events
                 and self.count_sealed("alerts") >= self.run.follower.reader.records
-                and split_cpu_s(before, self.run.read_process_usage())[1] <= 0.01
+                and split_cpu_s(before, self.read_usage())[1] <= 0.01
             )
 
         if not await self.run.wait_until(is_done, SEAL_TIMEOUT_S):
@@ -100,10 +113,25 @@ class MeasuredNode:
             raise Refused(f"{self.build.name}: only {reached} of {events} Windows events reached their rules")
 
 
+def _read_sealing_threads_s(pid: int) -> float:
+    ticks = 0
+    with suppress(OSError):  # the process has just ended
+        for thread in list(Path(f"/proc/{pid}/task").iterdir()):
+            with suppress(OSError):
+                head, _, fields = (thread / "stat").read_text().rpartition(")")
+                if head.partition("(")[2].startswith(THREAD_NAME):
+                    ticks += sum(map(int, fields.split()[11:13]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
 def split_cpu_s(before: Readings, after: Readings) -> tuple[float, float]:
-    """Return the CPU time of the other processes, and that of the history's. Only sealers end while events flow."""
-    usages = compute_usage_between_readings(before, after)
+    """Return the CPU time of all else, and that of the history's processes and threads.
+
+    Only the history's processes end while events flow.
+    """
+    usages = compute_usage_between_readings(before.processes, after.processes)
     history_s = sum(usage.cpu_s for usage in usages if not usage.pid or ".history." in usage.name)
+    history_s += after.sealing_threads_s - before.sealing_threads_s
     return sum(usage.cpu_s for usage in usages) - history_s, history_s
 
 

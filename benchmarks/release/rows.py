@@ -74,20 +74,20 @@ class EventCost:
 
 
 async def measure_event_cost(node: MeasuredNode, rate: int, seconds: float, keeps_events: bool) -> EventCost:
-    """Send events, and wait until they are sealed. The other processes only wait then, so that time does not count."""
+    """Send events, and wait until they are sealed. All but the sealing only waits then, so that time does not count."""
     run = node.run
     watching = start_task(node.watch_memory(), name="memory")
     try:
-        cold = run.read_process_usage()
+        cold = node.read_usage()
         warm_up = await measure_at_event_rate(run, rate, WARM_UP_S)
-        warm = run.read_process_usage()
+        warm = node.read_usage()
         step = await measure_at_event_rate(run, rate, seconds)
-        node_s, _ = split_cpu_s(warm, run.read_process_usage())
+        node_s, _ = split_cpu_s(warm, node.read_usage())
         if warm_up.lost_events != 0 or step.lost_events != 0:
             raise Refused(f"{node.build.name} did not analyze all events at {rate:,} a second")
         events = warm_up.events + step.events
         await node.wait_until_sealed(events if keeps_events else 0)
-        _, sealing_s = split_cpu_s(cold, run.read_process_usage())
+        _, sealing_s = split_cpu_s(cold, node.read_usage())
     finally:
         watching.cancel()
     return EventCost(

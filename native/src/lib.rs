@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! envelope ─▶ message
-//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records
+//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records ─▶ history
 //!               │       │   │   └ sigma
 //!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
 //! ```
@@ -16,6 +16,7 @@ pub mod decoders;
 pub mod envelope;
 pub mod event;
 pub mod failure;
+pub mod history;
 pub mod json;
 pub mod memory;
 pub mod packer;

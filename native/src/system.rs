@@ -1,7 +1,7 @@
-//! The calls into C: PCRE2 with its limits, the local time zone, and the thread's CPU time.
+//! The calls into C: PCRE2 with its limits, the local time zone, and the thread's CPU time and priority.
 //!
 //! This is the only module with `unsafe`. The crate `pcre2` cannot set a match limit, and the standard library has
-//! neither clock. Source: pcre2api(3), pcre2jit(3), localtime_r(3), clock_gettime(2).
+//! neither clock. Source: pcre2api(3), pcre2jit(3), localtime_r(3), clock_gettime(2), nice(2).
 
 #![allow(unsafe_code)]
 
@@ -178,6 +178,12 @@ pub fn find_utc_offset_s(second: i64) -> i64 {
         libc::localtime_r(&(second as libc::time_t), &mut local);
         local.tm_gmtoff as _
     }
+}
+
+/// Add to the niceness of this thread. On Linux, the other threads keep theirs.
+pub fn lower_thread_priority(niceness: i32) {
+    // SAFETY: the call takes no pointer. It cannot fail for a positive number.
+    unsafe { libc::nice(niceness) };
 }
 
 /// Return the CPU time that this thread has used.

@@ -11,9 +11,12 @@ from garrison.analysis.modules.stored_windows_event import to_agent_message
 from garrison.wire.agent_message import add_checksum_and_counter_header
 from garrison.wire.counters import Counters
 from tests.correlation.lab import Session
+from tests.history.search.written import CONTEXT, NOON, alert, lines_of
+from tests.history.written import arrived
 from tests.ruleset.test_hostile_logs import patterns
 from tests.ruleset.test_samples import expanded, samples
 from tests.support.clock import FakeClock
+from tests.support.records import encode_spool
 
 
 def collect_inputs() -> dict[str, list[bytes]]:
@@ -24,10 +27,12 @@ def collect_inputs() -> dict[str, list[bytes]]:
     node = Session("a", FakeClock()).load("001")
     for action in ("listed", "denied", "denied"):
         node.send("001", action)
+    verdict = alert(NOON)
     return {
         "checkpoints": node.save(),
         "envelopes": [zlib.compress(add_checksum_and_counter_header(log, Counters(1, 2), 3)) for log in logs],
         "headers": logs,
+        "history": [lines_of([verdict]).strip(), encode_spool([arrived(verdict)], CONTEXT)[0].body],
         "json": objects,
         "patterns": [b"%b\n%b" % (source, log) for (_, source), log in zip(patterns(), logs, strict=False)],
         "plugins": logs + [log.partition(b": ")[2] for log in logs],

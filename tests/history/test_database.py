@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from garrison.history.alert_rows import parse_alerts
 from garrison.history.database import HistoryDatabase
 
 
@@ -16,5 +15,5 @@ def test_json_lines_are_loaded_into_duckdb_even_if_memfd_create_is_unavailable(
 ) -> None:
     monkeypatch.delattr("os.memfd_create", raising=False)
     with closing(HistoryDatabase(tmp_path)) as engine:
-        engine.load_scratch_table("alerts", parse_alerts([b'{"timestamp":"2026-11-25","rule":{"level":5}}']))
+        engine.load_scratch_table("alerts", b'{"timestamp":"2026-11-25","rule":{"level":5}}')
         assert engine.duck.execute(f'SELECT "rule.level" FROM {engine.scratch_table}').fetchall() == [(5,)]

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import zlib
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +12,7 @@ import pytest
 
 from garrison.alerts.spool_record import format_spool_record
 from garrison.analysis.native import MAX_RECORD_EVENTS
-from garrison.history.event_rows import join_messages, parse_events
+from garrison.history.database import HistoryDatabase
 from garrison.history.reader import HistoryReader
 from garrison.history.source_logs import list_log_paths
 from garrison.history.text import from_duckdb_text
@@ -29,18 +31,37 @@ def read_rows(logs: Path, columns: str) -> list[Any]:
         return list(reader.query(f"SELECT {columns} FROM records"))
 
 
-def test_a_record_that_is_cut_or_changed_at_any_byte_costs_only_its_own_events() -> None:
+def test_a_record_that_is_cut_or_changed_at_any_byte_costs_only_its_own_events(tmp_path: Path) -> None:
     inner = b"\n" + record_of(b"forged")
     first, middle, last = record_of(b"a"), record_of(inner, b"c", sequence=2), record_of(b"d", sequence=4)
     cut = [middle[:size] + b"\n" for size in range(len(middle) - 1)]
     changed = [
         middle[:place] + bytes([middle[place] ^ 1]) + middle[place + 1 :] for place in range(len(middle) - 1)
     ]
-    for damaged in cut + changed:
-        events = parse_events(first + damaged + last)
-        assert (join_messages(events), events.batch["event.sequence"]) == (b"\1\0\0\0a\1\0\0\0d", [1, 4])
-        assert events.damaged
-    assert parse_events(cut[-1]).damaged == 2
+    with closing(HistoryDatabase(tmp_path)) as database:
+        sql = f'SELECT "event.original", "event.sequence" FROM {database.scratch_table}'
+        for damaged in cut + changed:
+            assert database.load_scratch_table("events", first + damaged + last)[1]
+            assert database.duck.execute(sql).fetchall() == [("a", 1), ("d", 4)]
+        assert database.load_scratch_table("events", cut[-1]) == (0, 2)
+
+
+def test_a_forged_record_with_a_right_checksum_is_damaged_or_readable(tmp_path: Path) -> None:
+    [batch] = encode_spool([arrived(alert(NOON, log=log)) for log in (b"one", b"two")], CONTEXT)
+    bodies = [
+        batch.body[:place] + byte + batch.body[place + 1 :]
+        for place in range(len(batch.body))
+        for byte in (b"", b"\0", b"\xc0", b"\xdd")
+    ]
+    records = [
+        format_spool_record(batch._replace(body=body, body_checksum=zlib.crc32(body)), 1) for body in bodies
+    ]
+    spool(tmp_path, [arrived(alert(NOON))])
+    [(_, path)] = list_log_paths(tmp_path, "events")
+    path.write_bytes(b"".join(records))
+    [segment] = seal_all(tmp_path)
+    assert segment.records and segment.damaged and segment.records + segment.damaged == 2 * len(records)
+    assert len(read_rows(tmp_path, '* EXCLUDE ("@timestamp", record)')) == segment.records
 
 
 def test_the_events_of_a_torn_record_are_reported_before_and_after_sealing(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from garrison.config.model import HistoryConfig
 from garrison.config.parse import parse_manager_config
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.log_files_store import delete_old_log_files
-from garrison.history.sealer import seal_and_merge_due_files
+from garrison.history.sealer import seal_due_files
 from garrison.outputs.service import OutputSet
 from tests.history.written import seal_all, write_alerts
 from tests.support.clock import FakeClock, SeededEntropy
@@ -47,7 +47,7 @@ def test_expired_alert_file_is_deleted_only_after_history_and_outputs_have_read_
     )
     archive = write(tmp_path, ARCHIVES_JSON, 6)
     assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"]
-    assert list(seal_and_merge_due_files(tmp_path, NOW_MS, 1)) == []
+    assert list(seal_due_files(tmp_path, NOW_MS, 1)) == []
     assert delete_old_log_files(tmp_path, config, {old.with_suffix(""): "siem"}, NOW_MS) == [
         "the output 'siem'"
     ]
@@ -58,7 +58,7 @@ def test_expired_alert_file_is_deleted_only_after_history_and_outputs_have_read_
 
 def test_expired_alert_file_is_not_deleted_while_its_parquet_segment_is_damaged(tmp_path: Path) -> None:
     old = write(tmp_path, ALERTS_JSON, 6)
-    assert list(seal_and_merge_due_files(tmp_path, NOW_MS, 1)) == []
+    assert list(seal_due_files(tmp_path, NOW_MS, 1)) == []
     (segment,) = tmp_path.rglob("*.parquet")
     segment.write_bytes(bytes(segment.stat().st_size))
     config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
@@ -136,7 +136,7 @@ def test_log_files_that_predate_an_upgrade_are_deleted_only_if_file_retention_is
 ) -> None:
     short = "<alerts><max_age>2d</max_age></alerts>"
     files = [write(tmp_path, stream, 9) for stream in (ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON)]
-    assert list(seal_and_merge_due_files(tmp_path, NOW_MS, 1)) == []
+    assert list(seal_due_files(tmp_path, NOW_MS, 1)) == []
     assert delete_old_log_files(tmp_path, history_of(short), {}, NOW_MS) == []
     files.append(write(tmp_path, ALERTS_TEXT, 20))
     assert delete_old_log_files(tmp_path, history_of(short), {}, NOW_MS + 5 * 86_400_000) == []
@@ -149,6 +149,6 @@ def test_log_files_that_predate_an_upgrade_are_deleted_only_if_file_retention_is
 def test_expired_alert_file_is_not_deleted_when_the_history_cannot_parse_its_lines(tmp_path: Path) -> None:
     old = write(tmp_path, ALERTS_JSON, 6)
     old.write_bytes(gzip.compress(b"an alert in another form\n" * 3))
-    list(seal_and_merge_due_files(tmp_path, NOW_MS, 1))
+    list(seal_due_files(tmp_path, NOW_MS, 1))
     config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
     assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"] and old.exists()

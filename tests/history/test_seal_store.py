@@ -112,9 +112,11 @@ def test_crash_or_write_error_while_writing_a_segment_loses_or_duplicates_no_ale
 import os, resource, sys
 from pathlib import Path
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.sealer import seal_and_merge_due_files
+from garrison.history.merger import merge_due_segments
+from garrison.history.sealer import seal_due_files
 {FAILURES[failure]}
-print(*seal_and_merge_due_files(Path(sys.argv[1]), {NOW_MS + 86_400_000}, 1))"""
+logs, now_ms = Path(sys.argv[1]), {NOW_MS + 86_400_000}
+print(*seal_due_files(logs, now_ms, 1), *merge_due_segments(logs, now_ms))"""
     done = subprocess.run([sys.executable, "-c", program, tmp_path], capture_output=True, timeout=120)
     assert done.returncode == -9 or b"File too large" in done.stdout, done
     assert times_of(tmp_path) == [NOON, NOON + 1]

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import logging
 import os
-from contextlib import suppress
+import threading
 from datetime import UTC, datetime
 from pathlib import Path
 
-import psutil
 import pytest
 
 from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.core.clock import SystemClock
 from garrison.core.tasks import Stop, start_task
-from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder
+from garrison.history.columns import STORED_COLUMNS
+from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, ensure_history_root, file_lock
 from garrison.history.keeper import HistoryKeeper
 from garrison.history.reader import HistoryReader
 from garrison.history.retention import StoredFile, find_expired_files
+from garrison.history.sealer import THREAD_NAME, Sealer
 from garrison.history.segments import DAY_MS, GONE, Kind
 from garrison.history.source_logs import list_log_paths
 from garrison.history.upkeep_store import delete_obsolete_files, scan_local_history_folders
@@ -275,42 +277,53 @@ def test_a_problem_clears_within_a_minute_of_its_repair(
     asyncio.run(scenario())
 
 
-def test_one_sealer_serves_several_rounds_is_replaced_after_a_kill_and_ends_when_idle(tmp_path: Path) -> None:
-    clock, stop = FakeClock(datetime.fromtimestamp(NOON, UTC)), Stop()
-    keeper = HistoryKeeper(tmp_path, HistoryConfig(seal_after_s=10), clock)
+def test_a_node_seals_in_a_thread_of_low_priority_and_merges_in_a_child(tmp_path: Path) -> None:
+    keeper = HistoryKeeper(tmp_path, HistoryConfig(), FakeClock(datetime.fromtimestamp(NOON + 86_400, UTC)))
+    for at in (NOON, NOON + 1):
+        write_alerts(tmp_path, at)
+        asyncio.run(keeper.run_maintenance())
+    assert [segment.records for segment in SegmentFolder(tmp_path, "alerts").list_segments()] == [2]
+    assert keeper.problems == []
+    [core] = [
+        task for task in Path("/proc/self/task").iterdir() if read_thread_name(task) == f"{THREAD_NAME}-core"
+    ]
+    assert os.getpriority(os.PRIO_PROCESS, int(core.name)) == min(19, os.nice(0) + 15)
 
-    def list_sealers() -> list[psutil.Process]:
-        sealers = []
-        for child in psutil.Process().children():
-            with suppress(psutil.Error):
-                sealers += [child] if str(tmp_path) in child.cmdline() else []
-        return sealers
 
-    async def run_next_round() -> list[psutil.Process]:
-        await clock.advance(10)
-        await until(lambda: bool(clock._sleepers))
-        return list_sealers()
+def read_thread_name(task: Path) -> str:
+    try:
+        return (task / "comm").read_text().strip()
+    except OSError:  # the thread has just ended
+        return ""
 
-    async def seal_one_alert() -> list[psutil.Process]:
-        write_alerts(tmp_path, NOON - 60)
-        return await run_next_round()
+
+def test_a_canceled_round_ends_although_another_process_keeps_the_write_lock(tmp_path: Path) -> None:
+    write_alerts(tmp_path, NOON)
+    sealer, known = Sealer(tmp_path), set(threading.enumerate())
 
     async def scenario() -> None:
-        running = start_task(keeper.run(stop), name="keeper")
-        await until(lambda: bool(clock._sleepers))
-        assert not list_sealers()
-        [first] = await seal_one_alert()
-        assert await seal_one_alert() == [first]
-        first.kill()
-        # The kernel knows of the end before the event loop does.
-        await until(lambda: keeper._sealer._child is not None and keeper._sealer._child.has_exited)
-        [second] = await seal_one_alert()
-        assert [await run_next_round() for _ in range(5)] == [[second]] * 4 + [[]]
-        stop.set()
-        await running
+        with file_lock(ensure_history_root(tmp_path), fcntl.LOCK_EX):
+            waiting = start_task(sealer.run_round(NOW_MS + DAY_MS, 1), name="round")
+            await until(
+                lambda: any(one.name.startswith(THREAD_NAME) for one in set(threading.enumerate()) - known)
+            )
+            waiting.cancel()
+            assert await sealer.run_round(NOW_MS, 3600) == []  # nothing is due, but it needs the same thread
+        assert SegmentFolder(tmp_path, "alerts").list_segments() == []
+        assert await sealer.run_round(NOW_MS + DAY_MS, 1) == []
 
     asyncio.run(scenario())
-    assert (
-        sum(segment.records for segment in SegmentFolder(tmp_path, "alerts").list_segments()),
-        keeper.problems,
-    ) == (3, [])
+    assert [segment.records for segment in SegmentFolder(tmp_path, "alerts").list_segments()] == [1]
+
+
+def test_a_fault_of_the_sealing_is_a_problem_and_does_not_end_the_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_alerts(tmp_path, NOON)
+    keeper = HistoryKeeper(tmp_path, HistoryConfig(), FakeClock(datetime.fromtimestamp(NOON + 86_400, UTC)))
+    with monkeypatch.context() as patch:
+        patch.setitem(STORED_COLUMNS, "alerts", [])
+        asyncio.run(keeper.run_maintenance())
+    assert "a fault of the core" in keeper.problems[0]
+    asyncio.run(keeper.run_maintenance())
+    assert (keeper.problems, len(SegmentFolder(tmp_path, "alerts").list_segments())) == ([], 1)

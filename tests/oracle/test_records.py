@@ -18,13 +18,12 @@ from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.render import format_timestamp
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT, FIREWALL_TEXT
-from garrison.alerts.spool_record import format_spool_record, parse_spool_record
 from garrison.analysis.event import STATIC_FIELDS, Arrival, DecoderInfo, Event, MitreMark, SigmaMatch, Verdict
 from garrison.analysis.native import Verdicts
 from garrison.analysis.run import Analyzer
 from tests.alerts.samples import AT, LOG, event, rule, verdict
 from tests.oracle.records import alert_object, text
-from tests.oracle.records.spool import build_columns
+from tests.oracle.records.spool import build_columns, read_columns
 from tests.support.reference import full_program, reference_path
 
 LABELS: dict[str, Labels] = {"001": (("env.tier", "1\n"), ("env", "x"), ("ENV.tier", "2")), "002": ()}
@@ -81,7 +80,7 @@ def compare(
     for stream, expected in files.items():
         assert records.files[stream].split(b"\n") == expected.split(b"\n")
     spooled = [pair for pair in events if text.should_archive(pair[1].event)]
-    found = [parse_spool_record(format_spool_record(batch, 1))[1] for batch in records.spool]
+    found = [read_columns(batch) for batch in records.spool]
     assert found == ([build_columns(spooled, context)] if spooled else [])
 
 

@@ -8,8 +8,11 @@
 //! The escaped form keeps the entities of the event's XML and the escapes of the agent's JSON. Only
 //! `win.system.message` is always plain. Source: docs/protocol/alerts.md 7.6.
 
+use std::cmp::Reverse;
+
+use bstr::ByteSlice;
 use bytes::Bytes;
-use memchr::memchr2;
+use memchr::{memchr_iter, memchr2};
 
 use crate::json::{self, Json, find_byte_to_escape, resolve_short_escape};
 use crate::text::{self, parse_hex, trim_end};
@@ -26,13 +29,54 @@ pub fn unescape_value(mut value: &[u8]) -> Bytes {
     while let Some(position) = memchr2(b'\\', b'&', value) {
         plain.extend_from_slice(&value[..position]);
         let (code, length) = read_escape(&value[position..]).unwrap_or((value[position].into(), 1));
-        let character = char::from_u32(code).filter(|_| code != 0).unwrap_or('\u{fffd}');
-        plain.extend(character.encode_utf8(&mut [0; 4]).bytes());
+        append_character(&mut plain, code);
         value = &value[position + length..];
     }
     plain.extend_from_slice(value);
     plain.truncate(trim_end(&plain, |byte| b" \t\r\n".contains(&byte)).len());
     plain.into()
+}
+
+/// Return the text with plain characters for its numeric entities and for `&apos;`; None if it has none.
+///
+/// Indexes and prefilters read both forms, so that they exclude no record for the spelling of a character.
+pub fn resolve_optional_entities(text: &[u8]) -> Option<Vec<u8>> {
+    let (mut plain, mut done) = (Vec::new(), 0);
+    for start in memchr_iter(b'&', text) {
+        let rest = &text[start..];
+        if let Some((code, length)) = read_escape(rest).filter(|_| rest[1] == b'#' || rest.starts_with(b"&apos;")) {
+            plain.extend_from_slice(&text[done..start]);
+            append_character(&mut plain, code);
+            done = start + length;
+        }
+    }
+    (done > 0).then(|| [&plain, &text[done..]].concat())
+}
+
+/// Return a description with the plain form of each value that it quotes. The longest value goes first.
+///
+/// `values` has each value in its escaped and in its plain form.
+pub fn replace_quoted_values(description: &[u8], values: impl Iterator<Item = (Bytes, Bytes)>) -> Vec<u8> {
+    let mut quotes: Vec<_> = values
+        .filter(|(own, plain)| own != plain)
+        .filter_map(|(own, plain)| Some((description.find(&own)?, own, plain)))
+        .collect();
+    let (mut text, mut done) = (Vec::new(), 0);
+    while let Some((start, own, plain)) = quotes.iter().min_by_key(|(start, own, _)| (*start, Reverse(own.len()))) {
+        text.extend_from_slice(&description[done..*start]);
+        text.extend_from_slice(plain);
+        done = start + own.len();
+        quotes.retain_mut(|(start, own, _)| {
+            *start >= done || description[done..].find(own).map(|distance| *start = done + distance).is_some()
+        });
+    }
+    text.extend_from_slice(&description[done..]);
+    text
+}
+
+fn append_character(text: &mut Vec<u8>, code: u32) {
+    let character = char::from_u32(code).filter(|_| code != 0).unwrap_or('\u{fffd}');
+    text.extend(character.encode_utf8(&mut [0; 4]).bytes());
 }
 
 /// Return the character and the length of the escape or entity at the start of the text.

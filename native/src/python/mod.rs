@@ -4,6 +4,7 @@
 
 mod analyzer;
 mod envelope;
+mod history;
 mod memory;
 mod patterns;
 mod records;
@@ -52,12 +53,14 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add("MAX_DIFFERENCE_BYTES", crate::memory::MAX_DIFFERENCE_BYTES)?;
     module.add("MAX_ACCUMULATED_AGE_S", crate::memory::MAX_ACCUMULATED_AGE_S as u32)?;
     module.add("MAX_DYNAMIC_FIELDS", crate::event::MAX_DYNAMIC_FIELDS)?;
+    module.add("MAX_WORDS", crate::history::index::MAX_WORDS)?;
     module.add("MAX_RECORD_EVENTS", crate::records::spool::MAX_RECORD_EVENTS)?;
     module.add_class::<analyzer::Analyzer>()?;
     module.add_class::<analyzer::Decoded>()?;
     module.add_class::<analyzer::Ruleset>()?;
     module.add_class::<analyzer::Verdicts>()?;
     module.add_class::<envelope::Opener>()?;
+    module.add_class::<history::HistoryWriter>()?;
     module.add_class::<memory::Memory>()?;
     module.add_class::<records::RecordWriter>()?;
     module.add_class::<session::Session>()?;

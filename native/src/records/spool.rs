@@ -1,12 +1,12 @@
-//! Encodes analyzed events for the history's spool. `garrison.alerts.spool_record` describes the bytes and reads them.
+//! Encodes analyzed events for the history's spool. `garrison.alerts.spool_record` describes the bytes.
 
 use std::borrow::Cow;
-use std::cmp::Reverse;
 
 use bstr::ByteSlice;
 use bytes::Bytes;
 
 use super::{Fallible, Host, append_all, place};
+use crate::decoders::windows_values::replace_quoted_values;
 use crate::event::{Arrival, Event, LOCAL_AGENT, queue};
 use crate::json::write_string;
 use crate::packer::Packer;
@@ -24,6 +24,7 @@ const OMITTED_FIELD: &[u8] = b"garrison.omitted_fields";
 const AGE_FIELD: &[u8] = b"garrison.age_ms";
 /// An invalid byte is stored as the private character at this base. See `garrison.alerts.stored_text`.
 const REPLACEMENT_BASE: u32 = 0x10_FF00;
+pub const BASE64_DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// An encoded record that has no sequence numbers yet.
 pub struct SpoolBatch {
@@ -207,10 +208,10 @@ fn remove_line_ends(mut body: Vec<u8>) -> (u8, Vec<u8>) {
 }
 
 fn encode_base64(bytes: &[u8]) -> Vec<u8> {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let encode = |chunk: &[u8]| {
         let bits = chunk.iter().fold(0, |bits, &byte| (bits << 8) | usize::from(byte)) << (8 * (3 - chunk.len()));
-        [0, 1, 2, 3].map(|place| if place > chunk.len() { b'=' } else { DIGITS[(bits >> (18 - 6 * place)) & 63] })
+        [0, 1, 2, 3]
+            .map(|place| if place > chunk.len() { b'=' } else { BASE64_DIGITS[(bits >> (18 - 6 * place)) & 63] })
     };
     bytes.chunks(3).flat_map(encode).collect()
 }
@@ -227,7 +228,7 @@ pub(super) fn pack_rule(rule: &RuleInfo, groups: &[&[u8]], techniques: Option<&[
 }
 
 /// Return valid UTF-8, from which the history can restore the bytes.
-fn to_stored_text(text: &[u8]) -> Cow<'_, [u8]> {
+pub fn to_stored_text(text: &[u8]) -> Cow<'_, [u8]> {
     if text.is_ascii() || (text.find_byte(0xF4).is_none() && text.is_utf8()) {
         return text.into();
     }
@@ -246,27 +247,14 @@ fn to_stored_text(text: &[u8]) -> Cow<'_, [u8]> {
     stored.into_bytes().into()
 }
 
-/// Return the description with the plain form of each Windows value that it quotes. The longest value goes first.
+/// Return the description with the plain form of each Windows value that it quotes.
 fn make_description_plain(verdict: &Verdict) -> Cow<'_, [u8]> {
     let (event, description) = (&*verdict.event, &verdict.description[..]);
     if event.queue != queue::WINDOWS || memchr::memchr2(b'\\', b'&', description).is_none() {
         return description.into();
     }
-    let values = event.dynamic.iter().zip(event.list_plain_fields()).map(|((_, own), (_, plain))| (own, plain));
-    let mut quotes: Vec<_> = values
-        .filter(|(own, plain)| *own != plain)
-        .filter_map(|(own, plain)| Some((description.find(own)?, own, plain)))
-        .collect();
-    let (mut text, mut done) = (Vec::new(), 0);
-    while let Some((start, own, plain)) = quotes.iter().min_by_key(|(start, own, _)| (*start, Reverse(own.len()))) {
-        append_all(&mut text, [&description[done..*start], plain]);
-        done = start + own.len();
-        quotes.retain_mut(|(start, own, _)| {
-            *start >= done || description[done..].find(own).map(|distance| *start = done + distance).is_some()
-        });
-    }
-    text.extend_from_slice(&description[done..]);
-    text.into()
+    let values = event.dynamic.iter().zip(event.list_plain_fields()).map(|((_, own), (_, plain))| (own.clone(), plain));
+    replace_quoted_values(description, values).into()
 }
 
 /// Return all decoded fields, with plain Windows values. The first value of a name counts, as in an alert.

@@ -1,12 +1,21 @@
-"""One record of the history spool: a batch of analyzed events, which the core encodes. Pure.
+"""One record of the history spool: a batch of analyzed events, which the core encodes and reads. Pure.
 
     #2 TIME_MS SEQUENCE COUNT STAND_IN CHECKSUM BODY \\n
 
 `SEQUENCE` is the number of the first event, and the others count on from it. No record refers to another one.
 
-`BODY` is `SpoolColumns` as MessagePack. Its line ends are replaced by the byte `STAND_IN`, which it does not contain
-otherwise. If there is no such byte, `STAND_IN` is 0 and the body is Base64. So a record is one line: a reader finds the
-next record after a torn one, and no log can pose as a record.
+`BODY` is MessagePack: `[times_us, short texts, messages, fields]`. The short texts are those of each event in turn:
+
+    [origin, agent id, agent name, path]      as MessagePack of its own
+    [rule, description, queue, program, decoder, parent]      likewise; `rule` is nil or [id, level, groups, techniques]
+    the host name, the FIELD_COLUMNS, and the texts with hashes
+
+The messages and the JSON of the decoded fields are each `[levels, data]`. `levels` has a digit for each event: `1` with
+a text, and `0` without. `data` has each text behind its length (u32).
+
+The body's line ends are replaced by the byte `STAND_IN`, which it does not contain otherwise. If there is no such byte,
+`STAND_IN` is 0 and the body is Base64. So a record is one line: a reader finds the next record after a torn one, and no
+log can pose as a record.
 
 `CHECKSUM` is the CRC-32 of the body and then of the head before it, so that one process can encode a batch and another
 can number it.
@@ -14,18 +23,12 @@ can number it.
 
 from __future__ import annotations
 
-import binascii
-import re
 import zlib
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-import msgspec
-from msgspec import Struct
-
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.stored_text import PlainTexts, encode_log_text
-from garrison.core.errors import GarrisonError
+from garrison.alerts.stored_text import encode_log_text
 
 AGE_FIELD = "garrison.age_ms"
 """The decoded field that holds the age of a late event. It is no column, so that all releases read the same files."""
@@ -45,37 +48,11 @@ FIELD_COLUMNS = {
 HASH_FIELDS = ("syscheck.md5_after", "syscheck.sha1_after", "syscheck.sha256_after", f"{_WINDOWS}.hashes")
 """The decoded fields whose hashes are collected in the column `related.hash`."""
 
-SHORT_TEXTS = ("source", "verdict", "host.hostname", *FIELD_COLUMNS, "related.hash")
-"""The short texts of an event, in their order. `source` and `verdict` are MessagePack lists of these values."""
-SOURCE_COLUMNS = ("event.origin", "agent.id", "agent.name", "log.file.path")
-VERDICT_COLUMNS = (
-    "rule",
-    "rule.description",
-    "event.queue",
-    "process.name",
-    "decoder.name",
-    "decoder.parent",
-)
-RULE_COLUMNS = ("rule.id", "rule.level", "rule.groups", "threat.technique.id")
-"""The values in the list `rule`, which is None for an event without a rule."""
-
 _HASH_PLACE = len(FIELD_COLUMNS)
 _PLACES = {
     name: place for place, names in enumerate((*FIELD_COLUMNS.values(), HASH_FIELDS)) for name in names
 }
 _NAMES, _get_rank = frozenset(_PLACES), {name: rank for rank, name in enumerate(_PLACES)}.__getitem__
-
-
-class SpoolColumns(Struct, frozen=True, array_like=True, gc=False):
-    """The events of one record. `texts` has the SHORT_TEXTS of each event in turn, with any bytes.
-
-    The messages and the JSON of the decoded fields are ready for a Parquet page, so the sealer makes no object for them.
-    """
-
-    times_us: list[int]
-    texts: list[bytes | None]
-    messages: PlainTexts
-    fields: PlainTexts
 
 
 class SpoolBatch(NamedTuple):
@@ -88,38 +65,10 @@ class SpoolBatch(NamedTuple):
     body: bytes
 
 
-class DamagedRecordError(GarrisonError):
-    """A record is torn or damaged. `events` is the number of its events, or 1 if its head is unreadable."""
-
-    def __init__(self, events: int) -> None:
-        super().__init__(f"a spool record with {events} events is damaged")
-        self.events = events
-
-
-_HEAD = re.compile(rb"#2 \d{1,13} (\d{1,18}) (\d{1,4}) (\d{1,3}) ([0-9a-f]{8}) ")
-_decode = msgspec.msgpack.Decoder(SpoolColumns).decode
-
-
 def format_spool_record(batch: SpoolBatch, sequence: int) -> bytes:
     """Return the record of a batch whose first event gets the number `sequence`."""
     head = b"#2 %d %d %d %d " % (max(0, batch.first_ms), sequence, batch.events, batch.stand_in)
     return b"".join((head, b"%08x " % zlib.crc32(head, batch.body_checksum), batch.body, b"\n"))
-
-
-def parse_spool_record(line: bytes) -> tuple[int, SpoolColumns]:
-    """Return the number of a record's first event, and its columns. Raises `DamagedRecordError`."""
-    head = _HEAD.match(line)
-    if head is None:
-        raise DamagedRecordError(1)
-    body, stand_in = slice(head.end(), -1), int(head[3])
-    if zlib.crc32(line[: head.start(4)], zlib.crc32(memoryview(line)[body])) != int(head[4], 16):
-        raise DamagedRecordError(int(head[2]) or 1)
-    try:
-        if stand_in:
-            return int(head[1]), _decode(memoryview(line.replace(bytes([stand_in]), b"\n"))[body])
-        return int(head[1]), _decode(binascii.a2b_base64(line[body]))
-    except (ValueError, msgspec.DecodeError) as error:
-        raise DamagedRecordError(int(head[2]) or 1) from error
 
 
 def pick_column_values(fields: Mapping[str, Any]) -> list[bytes | None]:

@@ -8,31 +8,9 @@ in the same way.
 from __future__ import annotations
 
 import re
-import struct
-from collections.abc import Sequence
-from typing import NamedTuple
 
 REPLACEMENT_BASE = 0x10FF00
 REPLACEMENTS = re.compile("[\U0010ff80-\U0010ffff]+")
-
-pack_length = struct.Struct("<I").pack
-
-
-class PlainTexts(NamedTuple):
-    """Rows of a column in Parquet's plain encoding.
-
-    `levels` has a digit for each row: `1` with a text, and `0` without. `data` has each text behind its length (u32).
-    """
-
-    levels: bytes
-    data: bytes
-
-
-def encode_plain_texts(texts: Sequence[bytes]) -> PlainTexts:
-    """Encode rows that all have a text. The texts must be valid UTF-8."""
-    pieces = [b""] * (2 * len(texts))
-    pieces[::2], pieces[1::2] = map(pack_length, map(len, texts)), texts
-    return PlainTexts(b"1" * len(texts), b"".join(pieces))
 
 
 def encode_log_text(text: str) -> bytes:

@@ -22,7 +22,6 @@ _CHARACTERS = {
 _JSON_ESCAPE = r'\\[\\"bfnrt]|\\u00[01][0-9a-f]'
 _NUMERIC_ENTITY = "&#[0-9]{1,7};|&#x[0-9a-fA-F]{1,6};"
 _ESCAPE = re.compile(f"{_JSON_ESCAPE}|&(?:lt|gt|quot|apos|amp);|{_NUMERIC_ENTITY}")
-_OPTIONAL_ENTITY = re.compile(f"&apos;|{_NUMERIC_ENTITY}")
 _is_well_escaped = re.compile(rf'(?:[^\\"\x00-\x1f]|{_JSON_ESCAPE})*+').fullmatch
 
 
@@ -47,17 +46,6 @@ def unescape_field(name: bytes, value: bytes) -> bytes:
     if name == b"win.system.message":
         return value
     return unescape_value(value.decode("utf-8", "surrogateescape")).encode("utf-8", "surrogateescape")
-
-
-def append_resolved_text(text: bytes) -> bytes:
-    """Return `text`, and a copy with plain characters if it has numeric entities or `&apos;`.
-
-    Indexes and prefilters read the result, so that they exclude no record for the spelling of a character.
-    """
-    if b"&" not in text or (b"&#" not in text and b"&apos;" not in text):
-        return text
-    resolved = _OPTIONAL_ENTITY.sub(_resolve_escape, text.decode("utf-8", "surrogateescape"))
-    return text + b"\n" + resolved.encode("utf-8", "surrogateescape")
 
 
 def list_entity_patterns(character: str) -> list[str]:

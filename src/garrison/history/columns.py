@@ -8,22 +8,23 @@ field of a log can add a column or change a type. A value of another type become
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Literal, NamedTuple
 
 from garrison.alerts.spool_record import AGE_FIELD, FIELD_COLUMNS, HASH_FIELDS
-from garrison.history.parquet import Column
 from garrison.history.segments import Kind
 
 TEXT, TEXTS = "VARCHAR", "VARCHAR[]"
 
 
-class Rows(NamedTuple):
-    """A batch of records for a `ParquetWriter`, and the number of records that could not be read."""
+class Column(NamedTuple):
+    """A stored column, as the core's writer takes it. An alert gives it the first of the `members` that it has.
 
-    batch: Mapping[str, Sequence[Any]]
-    damaged: int
+    A `long text` gets no dictionary. `hashes` is the list of the hashes in all members.
+    """
+
+    name: str
+    type: Literal["time", "int64", "int32", "text", "long text", "texts", "hashes"]
+    members: tuple[str, ...] = ()
 
 
 class CopiedColumn(NamedTuple):
@@ -64,19 +65,28 @@ AGE_MS_SQL = f"""coalesce(CASE WHEN contains(fields, '{AGE_FIELD}')
     THEN try((fields ->> '$."{AGE_FIELD}"')::UINTEGER) END, 0)"""
 """The age of a late event in milliseconds, and 0 for other events. Rules count an event at `at_ms` minus its age."""
 
-SHARED_COLUMNS = [
-    Column("@timestamp", "time"),
-    Column("event.sequence", "int64"),
+_SHARED_COLUMNS = [
+    Column("@timestamp", "time", ("timestamp",)),
+    Column("event.sequence", "int64", ("id",)),
     *(
-        Column(name, "text" if column.type == TEXT else "texts" if column.type == TEXTS else "int32")
-        for name, column in COPIED_COLUMNS.items()
+        Column(name, "text" if type == TEXT else "texts" if type == TEXTS else "int32", (member,))
+        for name, (type, member) in COPIED_COLUMNS.items()
     ),
-    *(Column(name, "text") for name in COALESCED_COLUMNS),
-    Column("related.hash", "texts"),
+    *(Column(name, "text", members) for name, members in COALESCED_COLUMNS.items()),
+    Column("related.hash", "hashes", HASHES),
 ]
-"""The stored columns that alerts and events both have, in their order."""
+STORED_COLUMNS: dict[Kind, list[Column]] = {
+    "alerts": [*_SHARED_COLUMNS, Column("record", "long text")],
+    "events": [
+        *_SHARED_COLUMNS,
+        Column("event.queue", "text"),
+        Column("event.origin", "text"),
+        Column("event.original", "long text"),
+        Column("fields", "long text"),
+    ],
+}
+"""The columns of the Parquet files, in their order."""
 
-_HASH = re.compile(rb"[0-9a-f]{32,128}")
 _EVENT_RECORD = """left(json_merge_patch('{}', to_json({
     'timestamp': strftime(make_timestamp(epoch_us("@timestamp")), '%Y-%m-%dT%H:%M:%S.%g+0000'),
     'rule': CASE WHEN "rule.id" IS NOT NULL THEN {'level': "rule.level", 'description': "rule.description",
@@ -88,11 +98,6 @@ _EVENT_RECORD = """left(json_merge_patch('{}', to_json({
     'predecoder': {'program_name': "process.name", 'hostname': "host.hostname"},
     'decoder': {'parent': "decoder.parent", 'name': "decoder.name"},
     'location': "log.file.path"}))::VARCHAR, -1) || coalesce(',"data":' || fields, '') || '}'"""
-
-
-def find_hashes(text: bytes) -> list[bytes]:
-    """Return the value of `related.hash` for the text of an event's fields with hashes."""
-    return _HASH.findall(text.lower())
 
 
 def computed_columns_sql(record_kind: Kind) -> str:

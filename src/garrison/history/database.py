@@ -10,22 +10,19 @@ from __future__ import annotations
 import glob
 import os
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import IO
 
 import duckdb
 
-from garrison.history.alert_rows import ALERT_COLUMNS
-from garrison.history.columns import Rows
-from garrison.history.event_rows import EVENT_COLUMNS
+from garrison.analysis.native import HistoryWriter
+from garrison.history.columns import STORED_COLUMNS
 from garrison.history.folder_store import ROOT
-from garrison.history.parquet import ParquetWriter
 from garrison.history.segments import Kind
 
 MAX_MEMORY = "384MB"
 """DuckDB's memory limit. Together with Python and the libraries, the process stays under 512 MB."""
-_FAST_ZSTD_LEVEL = -20
 _SETTINGS = {
     "threads": "1",
     "temp_directory": "",
@@ -54,26 +51,30 @@ class HistoryDatabase:
 
     def __init__(self, logs: Path, max_memory: str = MAX_MEMORY) -> None:
         self._scratch = _open_anonymous_file()
-        scratch_path = f"/dev/fd/{self._scratch.fileno()}"
-        self.scratch_table = f"read_parquet('{scratch_path}')"
+        self._scratch_path = Path(f"/dev/fd/{self._scratch.fileno()}")
+        self.scratch_table = f"read_parquet('{self._scratch_path}')"
         """SQL that reads the records of `load_scratch_table`."""
         self.duck = duckdb.connect(config={**_SETTINGS, "memory_limit": max_memory})
         self.duck.execute(
             "SET allowed_directories = ?", [[str((logs / ROOT).resolve()), *escape_glob_paths([logs / ROOT])]]
         )
         self.duck.execute(
-            f"SET allowed_paths = ['{scratch_path}']; SET enable_progress_bar = false; "
+            f"SET allowed_paths = ['{self._scratch_path}']; SET enable_progress_bar = false; "
             "SET enable_external_access = false; SET lock_configuration = true"
         )
 
-    def load_scratch_table(self, record_kind: Kind, rows: Rows) -> None:
-        """Replace the records of `scratch_table`."""
-        self._scratch.truncate(self._scratch.seek(0))
-        columns = ALERT_COLUMNS if record_kind == "alerts" else EVENT_COLUMNS
-        writer = ParquetWriter(self._scratch.write, columns, 0, _FAST_ZSTD_LEVEL)
-        writer.append(rows.batch)
-        writer.finish()
-        self._scratch.flush()
+    def load_scratch_table(
+        self, record_kind: Kind, block: bytes, required_texts: Sequence[bytes] = ()
+    ) -> tuple[int, int]:
+        """Replace the records of `scratch_table` with those of some lines. Return their number, and the damaged ones.
+
+        Records that lack one of the lowercase `required_texts` may be left out.
+        """
+        writer = HistoryWriter(
+            self._scratch_path, record_kind, STORED_COLUMNS[record_kind], required_texts=required_texts
+        )
+        writer.add(block)
+        return writer.finish()[:2]
 
     def close(self) -> None:
         """Close the DuckDB connection and the scratch file."""

@@ -15,7 +15,7 @@ import errno
 import fcntl
 import os
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -164,9 +164,9 @@ class SegmentFolder:
                 if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                     raise
 
-    def write_word_index(self, segment: Segment, words: Iterable[bytes]) -> None:
-        """Write the segment's word index: its words, compressed."""
-        self._write_derived_file(self._word_index_paths(segment)[0], zlib.compress(b" ".join(words), 1))
+    def write_word_index(self, segment: Segment, words: bytes) -> None:
+        """Write the segment's word index: its words with spaces between them, compressed."""
+        self._write_derived_file(self._word_index_paths(segment)[0], zlib.compress(words, 1))
 
     def write_sidecar_file(self, segment: Segment, suffix: str, content: bytes) -> None:
         """Write the segment's index of ids or its sums, followed by their CRC-32."""

@@ -16,10 +16,11 @@ from garrison.core.clock import Clock
 from garrison.core.clock_guard import read_time_for_ages
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.log import printable
-from garrison.core.process import ChildProcess, describe_exit_code, spawn
+from garrison.core.process import describe_exit_code, spawn
 from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.history.folder_store import list_segment_folders
 from garrison.history.log_files_store import HISTORY_READER, delete_old_log_files
+from garrison.history.sealer import Sealer
 from garrison.history.segments import KINDS, select_active_segments
 from garrison.history.source_logs import BLOCK_BYTES, STREAMS
 from garrison.history.upkeep_store import delete_obsolete_files, scan_local_history_folders
@@ -32,12 +33,10 @@ IDLE_ROUND_INTERVAL_S = 300.0
 """Interval between two maintenance rounds while the log files hardly grow."""
 RETRY_INTERVAL_S = 45.0
 """Interval after a round with problems, so that the status clears soon after a repair."""
-SEALER_IDLE_S = 40.0
-"""Time without work after which the sealing process is ended, so that an idle node does not pay for its memory."""
 MAX_CHILD_S = 3600.0
-"""Time after which a child that seals or uploads is killed."""
+"""Time after which a child that merges, seals a mirror or uploads is killed."""
 NICENESS = 15
-"""Niceness of the sealing and upload processes. Nothing waits for them, so they also yield to searches and jobs."""
+"""Niceness of these children. Nothing waits for them, so they also yield to searches and jobs."""
 
 
 async def run_history_child_process(module: str, *arguments: object, request: bytes = b"") -> list[str]:
@@ -59,39 +58,6 @@ async def run_history_child_process(module: str, *arguments: object, request: by
     finally:
         await child.shut_down()
     return [*errors, f"the process failed: {describe_exit_code(code)}"] if code else errors
-
-
-class _Sealer:
-    """The sealing process. It stays between rounds, because its start costs as much as sealing 10,000 events."""
-
-    def __init__(self, logs: Path) -> None:
-        self._logs = logs
-        self._child: ChildProcess | None = None
-
-    async def run_round(self, now_ms: int, seal_after_s: int) -> list[str]:
-        """Seal and merge the due files, and return the error messages."""
-        if self._child is None or self._child.has_exited:
-            await self.shut_down()
-            self._child = await spawn("garrison.history.sealer", self._logs, niceness=NICENESS)
-        errors = []
-        try:
-            async with asyncio.timeout(MAX_CHILD_S):
-                self._child.channel.send(b"%d %d" % (now_ms, seal_after_s))
-                while message := await self._child.receive():
-                    errors.append(printable(message.decode(), 250))
-        except TimeoutError:
-            errors = ["the process took too long and was stopped"]
-        except ChildProcessError as error:
-            errors.append(f"the process failed: {error}")
-        if errors:
-            await self.shut_down()
-        return errors
-
-    async def shut_down(self) -> None:
-        """End the process, if it runs."""
-        child, self._child = self._child, None
-        if child is not None:
-            await child.shut_down()
 
 
 class HistoryKeeper:
@@ -116,9 +82,8 @@ class HistoryKeeper:
         self._logs = logs
         self._config = config
         self._clock = clock
-        self._has_work = False
-        self._sealer = _Sealer(logs)
-        self._sealed_s = 0.0
+        self._needs_sealing = self._needs_merging = False
+        self._sealer = Sealer(logs)
         self.since = dict.fromkeys(KINDS, 0.0)
         self.deleted_until = dict.fromkeys(KINDS, 0)
         """The time of the newest deleted record of each kind, rounded up to seconds; 0 without one."""
@@ -126,24 +91,16 @@ class HistoryKeeper:
 
     async def run(self, stop: Stop) -> None:
         """Run a maintenance round at the start, whenever the log files have grown, and every few minutes."""
-        try:
-            await self._run_rounds(stop)
-        finally:
-            await self._sealer.shut_down()
-
-    async def _run_rounds(self, stop: Stop) -> None:
         seen, due_s = None, 0.0
         while True:
             poll_due_s = self._clock.monotonic() + min(POLL_INTERVAL_S, self._config.seal_after_s)
             growth = await asyncio.to_thread(self._read_log_block_counts)
             if growth != seen or self._clock.monotonic() >= due_s:
-                await self.run_maintenance(keeps_sealer=True)
-                has_backlog = self._has_work and not self.problems
+                await self.run_maintenance()
+                has_backlog = (self._needs_sealing or self._needs_merging) and not self.problems
                 interval_s = RETRY_INTERVAL_S if self.problems else IDLE_ROUND_INTERVAL_S
                 wait_s = 0 if has_backlog else min(interval_s, self._config.seal_after_s)
                 seen, due_s = growth, self._clock.monotonic() + wait_s
-            if self._clock.monotonic() - self._sealed_s > SEALER_IDLE_S:
-                await self._sealer.shut_down()
             if not await sleep_or_stop(self._clock, max(1.0, poll_due_s - self._clock.monotonic()), stop):
                 return
 
@@ -158,7 +115,7 @@ class HistoryKeeper:
                 block_counts.append((stat.st_ino, (stat.st_size - 1) // BLOCK_BYTES))
         return block_counts
 
-    async def run_maintenance(self, *, keeps_sealer: bool = False) -> None:
+    async def run_maintenance(self) -> None:
         """Run one maintenance round: verify one segment, seal log files (convert them to Parquet segments), merge
         segments, and delete expired files.
         """
@@ -167,11 +124,12 @@ class HistoryKeeper:
         try:
             await asyncio.to_thread(self._verify_next_segment, now_ms)
             await asyncio.to_thread(self._rescan_history_folders, now_ms)
-            if self._has_work:
-                errors += await self._sealer.run_round(now_ms, self._config.seal_after_s)
-                self._sealed_s = self._clock.monotonic()
-                if not keeps_sealer:
-                    await self._sealer.shut_down()
+            if self._needs_sealing:
+                messages = await self._sealer.run_round(now_ms, self._config.seal_after_s)
+                errors += [printable(message, 250) for message in messages]
+                await asyncio.to_thread(self._rescan_history_folders, now_ms)
+            if self._needs_merging:
+                errors += await run_history_child_process("merger", self._logs, now_ms)
             await asyncio.to_thread(
                 delete_obsolete_files, self._logs, self._config, now_ms, self._read_age_ms()
             )
@@ -192,7 +150,7 @@ class HistoryKeeper:
             *(
                 f"old log files are not deleted yet, because {reader} has not read them: see logs/ossec.log"
                 for reader in readers
-                if reader != HISTORY_READER or not self._has_work  # else it reads them in the next round
+                if reader != HISTORY_READER or not self._needs_sealing  # else it reads them in the next round
             ),
         ]
         for problem in set(problems) - set(self.problems):
@@ -235,10 +193,8 @@ class HistoryKeeper:
         self.deleted_until = {
             survey.folder.kind: math.ceil(survey.folder.deleted_until_ms() / 1000) for survey in surveys
         }
-        self._has_work = any(
-            survey.find_files_to_seal(self._config.seal_after_s) or survey.find_segments_to_merge()
-            for survey in surveys
-        )
+        self._needs_sealing = any(survey.find_files_to_seal(self._config.seal_after_s) for survey in surveys)
+        self._needs_merging = any(survey.find_segments_to_merge() for survey in surveys)
         losses = [
             f"logs/history/{survey.folder.kind}/{segment.path}"
             for survey in surveys

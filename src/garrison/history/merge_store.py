@@ -12,10 +12,11 @@ from pathlib import Path
 
 import duckdb
 
+from garrison.analysis.native import MAX_WORDS
 from garrison.core.errors import StoreError
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder, file_lock
-from garrison.history.seal_store import WrittenFile, commit_segment, lock_for_writing, write_alerts
+from garrison.history.seal_store import WrittenFile, commit_segment, lock_for_writing, write_records
 from garrison.history.segments import ID_INDEX_SUFFIX, Segment, select_active_segments
 from garrison.history.text import from_duckdb_text
 
@@ -40,7 +41,7 @@ def merge_segments(folder: SegmentFolder, segments: Sequence[Segment]) -> None:
         try:
             with closing(HistoryDatabase(folder.logs, MAX_MEMORY)) as database:
                 if folder.kind == "alerts":
-                    written = write_alerts(path, _read_alerts(database, folder, segments))
+                    written = write_records(path, "alerts", _read_alerts(database, folder, segments))
                 else:
                     written = _copy_events(database, folder, segments, path)
         except duckdb.Error as error:
@@ -70,7 +71,8 @@ def _copy_events(
     target = str(path.resolve()).replace("'", "''")
     paths = escape_glob_paths(folder.path / segment.path for segment in segments)
     database.duck.execute(f"COPY (FROM {PARQUET}) TO '{target}' ({_FORMAT})", [paths])
-    words = [folder.read_word_index(segment) for segment in segments]
+    indexes = [folder.read_word_index(segment) for segment in segments]
+    words = set(b" ".join(filter(None, indexes)).split())
     keys = [folder.read_sidecar_file(segment, ID_INDEX_SUFFIX) for segment in segments]
     return WrittenFile(
         records=sum(segment.records for segment in segments),
@@ -78,6 +80,6 @@ def _copy_events(
         times_ms=[
             ms for segment in segments if segment.records for ms in (segment.first_ms, segment.last_ms)
         ],
-        words=None if None in words else set(b" ".join(filter(None, words)).split()),
+        words=None if None in indexes or len(words) > MAX_WORDS else b" ".join(words),
         sidecar=None if None in keys else b"".join(filter(None, keys)),
     )

@@ -14,7 +14,6 @@ from __future__ import annotations
 import fcntl
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, suppress
-from io import BytesIO
 from pathlib import Path
 from typing import Any
 
@@ -22,11 +21,8 @@ import duckdb
 
 from garrison.analysis.event import Arrival
 from garrison.core.errors import StoreError
-from garrison.core.windows_values import append_resolved_text
-from garrison.history.alert_rows import parse_alerts
-from garrison.history.columns import AGE_MS_SQL, Rows, computed_columns_sql
+from garrison.history.columns import AGE_MS_SQL, computed_columns_sql
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
-from garrison.history.event_rows import join_messages, join_searched_values, parse_events
 from garrison.history.folder_store import SegmentFolder, file_lock
 from garrison.history.parts import (
     HistoryPart,
@@ -172,33 +168,15 @@ class HistoryReader:
             yield part
             return
         try:
-            for rows in map(self._parse_block, part.log.read_blocks(part.begin, part.end)):
-                if rows is None:
-                    # a part without rows, so that the caller can check its time
-                    yield part._replace(log=None)
-                    continue
-                self.engine.load_scratch_table(self.folder.kind, rows)
-                yield part
+            for block in part.log.read_blocks(part.begin, part.end):
+                records, damaged = self.engine.load_scratch_table(
+                    self.folder.kind, block, self._required_texts
+                )
+                self.damaged_lines += damaged
+                # A part without rows is yielded too, so that the caller can check its time.
+                yield part if records else part._replace(log=None)
         except StoreError as error:
             self._record_error(str(error))
-
-    def _parse_block(self, block: bytes) -> Rows | None:
-        """Return the records of a block that may have all required texts, or None if there are none."""
-        if self.folder.kind == "alerts":
-            lines = BytesIO(block).readlines()
-            for text in self._required_texts:
-                lines = [line for line in lines if text in append_resolved_text(line).lower()]
-            rows, may_match = parse_alerts(lines), True
-        else:
-            rows = parse_events(block)
-            searched = (
-                append_resolved_text(join_messages(rows) + join_searched_values(rows.batch)).lower()
-                if self._required_texts
-                else b""
-            )
-            may_match = all(text in searched for text in self._required_texts)
-        self.damaged_lines += rows.damaged
-        return rows if may_match and rows.batch["@timestamp"] else None
 
     def query_part(self, part: HistoryPart, sql: str, values: Sequence[Any] = ()) -> list[Row]:
         """Run a SELECT on one history part that `load_part_for_querying` has yielded, and return the rows.

@@ -1,32 +1,36 @@
-"""The child process that seals log files into Parquet and merges segments: `python -m garrison.history.sealer LOGS`.
+"""Seals the due log files of a running node into Parquet, in a thread of that node.
 
-The node starts it at a low priority when work is due, and ends it when no more work comes. Each request is
-`NOW_MS SEAL_AFTER_S` and starts one round. The process answers with one message for each error, and then an empty one.
+The thread only reads blocks and names files. The core does the rest in a thread of low priority, without the GIL.
 """
 
 from __future__ import annotations
 
-import gc
-import sys
+import asyncio
+import logging
+import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from itertools import chain, zip_longest
 from pathlib import Path
 
 from garrison.core.errors import StoreError
-from garrison.core.process import begin_child
 from garrison.history.seal_store import seal_log_file
-from garrison.history.upkeep_store import scan_local_history_folders
+from garrison.history.upkeep_store import MAX_ROUND_S, scan_local_history_folders
 
-MAX_ROUND_S = 60.0
-"""Time after which the sealing process starts no further file."""
+log = logging.getLogger(__name__)
+
+THREAD_NAME = "sealer"
+"""The name that `top -H` shows. The name of the core's thread begins with it."""
+MAX_SEALING_S = 3600.0
+"""Time after which a round is stopped, and reported as a problem."""
 
 
-def seal_and_merge_due_files(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
-    """Seal the due log files into Parquet and merge small segments.
-
-    Yield a message for each error; an error in one file does not stop the others.
-    """
+def seal_due_files(
+    logs: Path, now_ms: int, seal_after_s: int, stop: threading.Event | None = None
+) -> Iterator[str]:
+    """Seal the due log files, and yield a message for each error. An error in one file does not stop the others."""
     deadline = time.monotonic() + MAX_ROUND_S
     due = [
         [(survey.folder, file) for file in survey.find_files_to_seal(seal_after_s)]
@@ -34,31 +38,40 @@ def seal_and_merge_due_files(logs: Path, now_ms: int, seal_after_s: int) -> Iter
     ]
     for folder, file in filter(None, chain.from_iterable(zip_longest(*reversed(due)))):
         try:
-            for _ in seal_log_file(folder, file):
+            for _ in seal_log_file(folder, file, stop):
                 if time.monotonic() > deadline and not file.is_compressed:  # gzip cannot resume in the middle
                     return
         except (StoreError, MemoryError) as error:
             yield str(error)
-        if time.monotonic() > deadline:
+        if time.monotonic() > deadline or (stop is not None and stop.is_set()):
             return
-    for survey in scan_local_history_folders(logs, now_ms):
-        for run in survey.find_segments_to_merge():
-            # Only a merge needs DuckDB, which takes more memory than all else.
-            from garrison.history.merge_store import merge_segments
-
-            try:
-                merge_segments(survey.folder, run)
-            except (StoreError, MemoryError) as error:
-                yield str(error)
-            if time.monotonic() > deadline:
-                return
 
 
-if __name__ == "__main__":
-    parent = begin_child()
-    gc.freeze()
-    gc.set_threshold(100_000)  # a collection visits all values of an open row group
-    for request in parent:
-        for fault in seal_and_merge_due_files(Path(sys.argv[1]), *map(int, request.split())):
-            parent.send(fault.encode(errors="replace") or b"unknown error")
-        parent.send(b"")
+def _name_thread() -> None:
+    with suppress(OSError):
+        Path("/proc/thread-self/comm").write_text(THREAD_NAME)
+
+
+class Sealer:
+    """The sealing thread of a node. It starts with the first round, and ends with the node."""
+
+    def __init__(self, logs: Path) -> None:
+        self._logs = logs
+        self._thread = ThreadPoolExecutor(1, THREAD_NAME, _name_thread)
+
+    async def run_round(self, now_ms: int, seal_after_s: int) -> list[str]:
+        """Seal the due files, and return the error messages. A canceled round ends after its current block."""
+        stop = threading.Event()
+        errors = seal_due_files(self._logs, now_ms, seal_after_s, stop)
+        try:
+            async with asyncio.timeout(MAX_SEALING_S):
+                return await asyncio.wrap_future(self._thread.submit(lambda: list(errors)))
+        except TimeoutError:
+            return ["the sealing took too long and was stopped"]
+        except OSError as error:
+            return [str(error)]
+        except Exception as error:  # the root of the thread's work: no log file may end the node
+            log.exception("The sealing of the history failed.")
+            return [f"the sealing failed: {error!r}"]
+        finally:
+            stop.set()

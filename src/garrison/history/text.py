@@ -1,25 +1,23 @@
-"""Converts stored texts back to their bytes (see `alerts.stored_text`), and lists the words and ids of a text. Pure."""
+"""Converts stored texts back to their bytes (see `alerts.stored_text`), and lists the words and ids of a text. Pure.
+
+A search looks for these words and ids in the indexes that the core writes (`native/src/history/index.rs`).
+"""
 
 from __future__ import annotations
 
 import re
 import string
 import zlib
-from io import BytesIO
 
 from garrison.alerts.stored_text import REPLACEMENT_BASE, REPLACEMENTS, to_duckdb_text
 
-MAX_WORDS = 300_000
-"""Maximum size of a segment's word index. A segment with more distinct words gets no index."""
 HAS_ADDRESSES = b"#addresses"
 """A word which says that an index of alerts has the addresses of their columns. A search trusts no other index."""
 
 _ADDRESS_END = re.compile(rb"\.[0-9]+\.[0-9]+\.[0-9]+")
 _UUID_END = re.compile(rb"-(?=(%b{4}-%b{4}-%b{4}-%b{12}))" % ((b"[0-9a-fA-F]",) * 4))
-_MAX_PENDING_BYTES, _MAX_PHRASES = 8 << 20, 20_000
 _DIGITS = string.digits.encode()
 _LETTERS = bytes(byte | 0x20 if chr(byte) in string.ascii_letters else 0x20 for byte in range(256))
-_LETTERS_IN_PHRASES = bytes(0x0A if byte in b"\0\n{}(" else _LETTERS[byte] for byte in range(256))
 
 
 def encode_search_text_for_duckdb(text: str) -> str:
@@ -46,42 +44,6 @@ def extract_index_words(lines: bytes) -> set[bytes]:
     If a line contains a search text, each word of that text is a substring of a word of the line.
     """
     return set(lines.translate(_LETTERS, _DIGITS).split())
-
-
-class WordCollector:
-    """Collects the words that `extract_index_words` gives for many blocks, in a fraction of its time.
-
-    It divides a text into phrases at a few marks. Without their digits, most phrases are duplicates, so only a few must
-    be split into words. Beyond MAX_WORDS, it ignores further texts.
-    """
-
-    def __init__(self) -> None:
-        self._words: set[bytes] = set()
-        self._phrases: set[bytes] = set()
-        self._pending_bytes = 0
-
-    def add_text(self, text: bytes) -> None:
-        """Add the words of a text."""
-        if len(self._words) <= MAX_WORDS:
-            self._phrases.update(BytesIO(text.translate(_LETTERS_IN_PHRASES, _DIGITS)))
-            self._pending_bytes += len(text)
-            if self._pending_bytes > _MAX_PENDING_BYTES or len(self._phrases) > _MAX_PHRASES:
-                self.collect_words()
-
-    def add_addresses(self, text: bytes) -> None:
-        """Add the IPv4 addresses in a text."""
-        if len(self._words) <= MAX_WORDS:
-            self._words |= extract_ipv4_index_words(text)
-
-    def collect_words(self) -> set[bytes]:
-        """Return all words so far."""
-        phrases = list(self._phrases)
-        for begin in range(
-            0, len(phrases), 500
-        ):  # the words of all phrases would not fit into the CPU's cache
-            self._words.update(b" ".join(phrases[begin : begin + 500]).split())
-        self._phrases, self._pending_bytes = set(), 0
-        return self._words
 
 
 def extract_uuid_keys(text: bytes) -> set[bytes]:

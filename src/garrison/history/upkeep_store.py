@@ -42,7 +42,7 @@ from garrison.history.segments import (
 )
 from garrison.history.source_logs import STREAMS, SourceLogFile, list_log_paths, read_log_file_metadata
 
-if TYPE_CHECKING:  # this import would take a third of the sealer's start
+if TYPE_CHECKING:  # this import would take a third of the merger's start
     from garrison.config.model import HistoryConfig
 
 log = logging.getLogger(__name__)
@@ -52,6 +52,8 @@ MAX_MERGED_BYTES = {"alerts": MAX_SEGMENT_BYTES, "events": SEAL_BYTES}
 
 Events are numerous and seldom searched, so only their small segments are rewritten.
 """
+MAX_ROUND_S = 60.0
+"""Time after which a round of sealing or merging starts no further file."""
 CLOSED_AFTER_MS = 60_000
 """A log file counts as closed if it is not the current file and was not written for this long."""
 

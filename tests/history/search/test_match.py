@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from itertools import product
+import tempfile
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,10 +12,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from garrison.core.agent_scope import AgentPeriod
-from garrison.core.windows_values import append_resolved_text
-from garrison.history.alert_rows import parse_alerts
 from garrison.history.columns import computed_columns_sql
 from garrison.history.database import HistoryDatabase
+from garrison.history.seal_store import write_records
 from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.live import LiveAlert
 from garrison.history.search.match import build_alert_matcher
@@ -171,18 +171,19 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> HistoryDatabase:
 
 def found_by_engine(engine: HistoryDatabase, lines: list[bytes], filter: AlertFilter) -> set[str]:
     """Return the ids of the alerts that the statement finds. No shortcut of a search may exclude one of them."""
-    engine.load_scratch_table("alerts", parse_alerts(lines))
+    engine.load_scratch_table("alerts", b"".join(line.rstrip() + b"\n" for line in lines))
     text, values = build_export_statement(filter)
     records = f"SELECT *, {computed_columns_sql('alerts')} FROM {engine.scratch_table}"
     found = [
         line.encode()
         for (line,) in engine.duck.execute(f"WITH records AS ({records}) {text}", values).fetchall()
     ]
-    for line, needed in product(found, list_required_substrings(filter)):
-        searched = append_resolved_text(line)
-        assert needed in searched.lower() and all(
-            word in b" ".join(extract_index_words(searched)) for word in extract_index_words(needed)
-        )
+    required = list_required_substrings(filter)
+    for line in found if required else ():
+        assert engine.load_scratch_table("alerts", line, required) == (1, 0)
+        with tempfile.NamedTemporaryFile() as file:
+            indexed = write_records(Path(file.name), "alerts", [line]).words or b""
+        assert all(word in indexed for word in extract_index_words(b"\n".join(required)))
     return {json.loads(line)["id"] for line in found}
 
 

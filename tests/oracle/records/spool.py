@@ -2,21 +2,49 @@
 
 from __future__ import annotations
 
+import binascii
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
+from msgspec.msgpack import decode
 from msgspec.msgpack import encode as pack
 
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.plain_alert import replace_values
 from garrison.alerts.record import Context
-from garrison.alerts.spool_record import AGE_FIELD, SpoolColumns, pick_column_values
-from garrison.alerts.stored_text import PlainTexts, encode_plain_texts, to_duckdb_text
+from garrison.alerts.spool_record import AGE_FIELD, SpoolBatch, pick_column_values
+from garrison.alerts.stored_text import to_duckdb_text
 from garrison.analysis.event import FROM_WINDOWS, LOCAL_AGENT, Arrival, Verdict
 from tests.oracle.records import alert_object as record
 
 MAX_FIELDS_BYTES = 512 << 10
 OMITTED_FIELD = "garrison.omitted_fields"
+
+
+class PlainTexts(NamedTuple):
+    levels: bytes
+    data: bytes
+
+
+class SpoolColumns(NamedTuple):
+    times_us: list[int]
+    texts: list[bytes | None]
+    messages: PlainTexts
+    fields: PlainTexts
+
+
+def encode_plain_texts(texts: Sequence[bytes]) -> PlainTexts:
+    return PlainTexts(b"1" * len(texts), b"".join(len(text).to_bytes(4, "little") + text for text in texts))
+
+
+def read_columns(batch: SpoolBatch) -> SpoolColumns:
+    """Return the columns that the core has encoded."""
+    body = (
+        batch.body.replace(bytes([batch.stand_in]), b"\n")
+        if batch.stand_in
+        else binascii.a2b_base64(batch.body)
+    )
+    return decode(body, type=SpoolColumns)
 
 
 def build_columns(events: Sequence[tuple[Arrival, Verdict]], context: Context) -> SpoolColumns:

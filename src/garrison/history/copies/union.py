@@ -19,7 +19,7 @@ from garrison.core.process import begin_child
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.reader import HistoryReader
-from garrison.history.seal_store import commit_segment, lock_for_writing, write_alerts
+from garrison.history.seal_store import commit_segment, lock_for_writing, write_records
 from garrison.history.segments import (
     SEAL_BYTES,
     Segment,
@@ -50,7 +50,7 @@ def add_missing_alerts(logs: Path, path: Path) -> None:
             source = hashlib.sha256(b"returned" + block).hexdigest()[:16]
             with lock_for_writing(logs) as target:
                 draft = Segment(min(times.values()), max(times.values()), 0, 0, source, 0, len(block))
-                commit_segment(folder, target, draft, write_alerts(target, [block]))
+                commit_segment(folder, target, draft, write_records(target, "alerts", [block]))
             added += times.values()
     for damaged in find_segments_needing_rebuild(folder.list_segments()):
         if sum(damaged.first_ms <= at <= damaged.last_ms for at in added) >= damaged.records:

@@ -18,7 +18,6 @@ from pathlib import Path
 
 from garrison.core.process import ParentChannel, begin_child
 from garrison.core.spreadsheet import escape_csv_formula
-from garrison.history.alert_rows import parse_alerts
 from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.search.messages import MAX_REPLY_LINES_BYTES
@@ -33,7 +32,7 @@ def _load_json_line_blocks(database: HistoryDatabase, parent: ParentChannel) -> 
     """Load each block of JSON lines from the parent process into the database, and yield the name of the block's node."""
     while node := parent.receive():
         # exported events have the form of alerts
-        database.load_scratch_table("alerts", parse_alerts(io.BytesIO(parent.receive()).readlines()))
+        database.load_scratch_table("alerts", parent.receive())
         yield node.decode()
 
 
@@ -97,7 +96,7 @@ def main(file_format: str, logs: str, folder: str) -> None:
     """Convert the JSON lines from the parent process to CSV or Parquet, and send the file back in chunks."""
     parent = begin_child()
     engine = HistoryDatabase(Path(logs))
-    engine.load_scratch_table("alerts", parse_alerts([]))
+    engine.load_scratch_table("alerts", b"")
     select = (
         f"""SELECT ? AS node, *, record ->> '$.full_log' AS "event.original" FROM {engine.scratch_table}"""
     )

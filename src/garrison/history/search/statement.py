@@ -396,7 +396,7 @@ def escape_json_text(text: str) -> str:
 def list_required_substrings(alert_filter: AlertFilter) -> list[bytes]:
     """Return substrings that every matching record must contain: an alert's JSON line, or an event's values.
 
-    They are lowercase ASCII. Compare them with the result of `append_resolved_text`, without regard to letter case.
+    They are lowercase ASCII. The core compares them without regard to letter case, and also with resolved entities.
     """
     address = "" if ":" in alert_filter.address else alert_filter.address  # IPv6 has many spellings
     free_texts = [] if is_ipv6(alert_filter.text) else _split_at_escapes(alert_filter.text)
