@@ -20,8 +20,6 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from garrison_core import Verdicts
-
 from benchmarks.history_data import ADDRESS, RARE_NUMBER, RARE_WORD, day_of_events
 from benchmarks.history_probe import DAY_S, DAYS
 from garrison.alerts.attack import cached_mitre_object
@@ -29,6 +27,7 @@ from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, DayFile, OutputStream
 from garrison.alerts.spool_record import format_spool_record
+from garrison.analysis.native import Verdicts
 from garrison.cli.terminal.output import format_table
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.seal_store import seal_log_file

@@ -47,9 +47,7 @@ def day_of_events(reference: Path, begin: float, count: int) -> Iterator[tuple[A
         else:
             log = _varied(chance.choice(pools[alerts * 3 < number]), at, chance)
         agent = chance.randint(1, AGENTS)
-        arrival = Arrival(
-            choose_queue(log), b"[%03d] (host-%d) any->/var/log/syslog" % (agent, agent), log, at
-        )
+        arrival = Arrival(choose_queue(log), b"[%03d] (host-%d) any->/var/log/syslog" % (agent, agent), log, at)
         if verdict := analyzer.analyze(arrival):
             alerts += verdict.is_alert
             yield arrival, verdict

@@ -216,7 +216,7 @@ class Analyzer:
 
 @final
 class HistoryWriter:
-    """Writes a Parquet file of alerts or events, without the GIL. It raises `OSError` or `CoreFault`, and is then closed."""
+    """Writes a Parquet file of alerts or events, without the GIL. An `OSError` or `CoreFault` closes it."""
 
     def __new__(
         cls,

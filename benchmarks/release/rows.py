@@ -58,7 +58,7 @@ class Setup:
 
 @dataclass(frozen=True, slots=True)
 class EventCost:
-    """The CPU time of one event in the history's processes and in all others, and what else was seen meanwhile."""
+    """The CPU time of one event in the history's processes and threads and in all else, and what else was seen meanwhile."""
 
     node_us: float
     sealing_us: float

@@ -22,7 +22,7 @@ from garrison.history.reader import HistoryReader
 from garrison.history.retention import StoredFile, find_expired_files
 from garrison.history.sealer import THREAD_NAME, Sealer
 from garrison.history.segments import DAY_MS, GONE, Kind
-from garrison.history.source_logs import list_log_paths
+from garrison.history.source_logs import STREAMS, list_log_paths
 from garrison.history.upkeep_store import delete_obsolete_files, scan_local_history_folders
 from tests.history.search.written import NOON, alert
 from tests.history.written import arrived, seal_all, spool, times_of, write_alerts
@@ -298,7 +298,8 @@ def read_thread_name(task: Path) -> str:
 
 
 def test_a_canceled_round_ends_although_another_process_keeps_the_write_lock(tmp_path: Path) -> None:
-    write_alerts(tmp_path, NOON)
+    path = write_alerts(tmp_path, NOON)
+    (tmp_path / STREAMS["alerts"].link_path).hardlink_to(path)
     sealer, known = Sealer(tmp_path), set(threading.enumerate())
 
     async def scenario() -> None:

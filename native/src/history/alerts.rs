@@ -19,6 +19,8 @@ use crate::json::{self, Json};
 use crate::text::{self, detach};
 
 const WINDOWS: &str = "data.win";
+/// A longer description keeps its escapes, because the search for quoted values is not linear.
+const MAX_PLAIN_DESCRIPTION_BYTES: usize = 4_096;
 
 static TYPICAL_ESCAPE: LazyLock<Regex> = LazyLock::new(|| compile(r#"[\pL\pN_:]\\\\|\\\\\\\\|\\"|\\r\\n"#));
 static WELL_ESCAPED: LazyLock<Regex> =
@@ -125,7 +127,7 @@ fn looks_escaped(object: &[u8]) -> bool {
 
 /// Give the Windows values that a description quotes their plain form. No real event has more than MAX_DYNAMIC_FIELDS.
 fn make_description_plain(description: &mut Cow<[u8]>, object: &[u8]) {
-    if memchr::memchr2(b'\\', b'&', description).is_some() {
+    if description.len() <= MAX_PLAIN_DESCRIPTION_BYTES && memchr::memchr2(b'\\', b'&', description).is_some() {
         let values = list_windows_values(object).into_iter().take(MAX_DYNAMIC_FIELDS);
         let values = values.filter(|value| memchr::memchr2(b'\\', b'&', value).is_some());
         *description = replace_quoted_values(description, values.map(|own| (own.clone(), unescape_value(&own)))).into();

@@ -215,7 +215,7 @@ fn sort_lines_by_rule(text: &[u8], damaged: &mut usize) -> impl Iterator<Item = 
     let (finder, mut lines, mut end) = (memchr::memmem::Finder::new(br#""id":""#), Vec::new(), 0);
     for line in text.lines_with_terminator() {
         end += line.len();
-        if line.len() < r#"{"timestamp":"20260101"}"#.len() {
+        if line.len() < r#"{"timestamp":20260101}"#.len() {
             *damaged += 1;
             continue;
         }

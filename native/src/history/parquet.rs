@@ -4,7 +4,7 @@
 //! PAR1 | row group: for each column, its dictionary page and its data pages | ... | footer | its length | PAR1
 //! ```
 //!
-//! Each page is compressed as soon as it is full. So a row group of 100 MB needs little more memory than its compressed
+//! Each page is compressed as soon as it is full. So a row group needs little more memory than its compressed
 //! size. Only the oldest encodings are used, which every reader knows. All columns are optional, as in the files that
 //! DuckDB writes. Source: parquet.thrift and Encodings.md of Apache Parquet.
 
@@ -19,7 +19,7 @@ use super::{CACHE_SLOTS, Column, ColumnType, Value, choose_slot};
 
 const MAX_GROUP_ROWS: usize = 131_072;
 /// A row group also ends when its compressed pages and its dictionaries take about this much memory.
-const MAX_GROUP_BYTES: usize = 16 << 20;
+const MAX_GROUP_BYTES: usize = 8 << 20;
 /// The values in a page of numbers or of dictionary codes.
 const PAGE_VALUES: usize = 16_384;
 /// The memory of a dictionary's entry, beside its text.
@@ -404,8 +404,9 @@ struct Compressor {
 impl Compressor {
     fn new(level: i32) -> io::Result<Self> {
         let mut context = CCtx::try_create().ok_or(io::ErrorKind::OutOfMemory)?;
-        // With a window of a whole page, level 1 makes files as small as level 3 does, in two thirds of its time.
-        for parameter in [CParameter::CompressionLevel(level), CParameter::WindowLog(22), CParameter::HashLog(17)] {
+        // With a window of a whole page, level 1 makes files about as small as level 3 does. A hash table of twice the
+        // size saved 3 % of the bytes, and took up to half more time.
+        for parameter in [CParameter::CompressionLevel(level), CParameter::WindowLog(22), CParameter::HashLog(16)] {
             context.set_parameter(parameter).map_err(to_io_error)?;
         }
         Ok(Self { context, packed: Vec::new() })

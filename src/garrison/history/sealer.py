@@ -15,6 +15,7 @@ from contextlib import suppress
 from itertools import chain, zip_longest
 from pathlib import Path
 
+from garrison.core.allocator import release_free_memory
 from garrison.core.errors import StoreError
 from garrison.history.seal_store import seal_log_file
 from garrison.history.upkeep_store import MAX_ROUND_S, scan_local_history_folders
@@ -62,10 +63,9 @@ class Sealer:
     async def run_round(self, now_ms: int, seal_after_s: int) -> list[str]:
         """Seal the due files, and return the error messages. A canceled round ends after its current block."""
         stop = threading.Event()
-        errors = seal_due_files(self._logs, now_ms, seal_after_s, stop)
         try:
             async with asyncio.timeout(MAX_SEALING_S):
-                return await asyncio.wrap_future(self._thread.submit(lambda: list(errors)))
+                return await asyncio.wrap_future(self._thread.submit(self._seal, now_ms, seal_after_s, stop))
         except TimeoutError:
             return ["the sealing took too long and was stopped"]
         except OSError as error:
@@ -75,3 +75,9 @@ class Sealer:
             return [f"the sealing failed: {error!r}"]
         finally:
             stop.set()
+
+    def _seal(self, now_ms: int, seal_after_s: int, stop: threading.Event) -> list[str]:
+        try:
+            return list(seal_due_files(self._logs, now_ms, seal_after_s, stop))
+        finally:
+            release_free_memory()

@@ -75,7 +75,7 @@ def test_an_address_skips_alerts_only_if_their_word_index_lists_addresses(
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of([alert(NOON, static={"dstip": b"::ffff:10.1.2.3"})]))
     [segment] = seal_all(tmp_path)
     assert (count("10.1.2.4"), len(scans), count("10.1.2.3")) == (0, 0, 1)
-    SegmentFolder(tmp_path, "alerts").write_word_index(segment, [b"hello"])  # without the addresses
+    SegmentFolder(tmp_path, "alerts").write_word_index(segment, b"hello")  # without the addresses
     assert count("10.1.2.3") == 1
 
 
