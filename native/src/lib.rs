@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! socket ─▶ intake ─▶ envelope ─▶ arrival
-//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records ─▶ signals
+//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records ─▶ history, signals
 //!               │       │   │   └ sigma
 //!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
 //! ```
@@ -16,6 +16,7 @@ pub mod decoders;
 pub mod envelope;
 pub mod event;
 pub mod failure;
+pub mod history;
 pub mod intake;
 pub mod json;
 pub mod memory;
