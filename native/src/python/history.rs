@@ -13,8 +13,8 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 
 use super::values::Text;
-use super::{CoreFault, lock, run};
-use crate::failure::catch;
+use super::{CoreFault, run};
+use crate::failure::{catch, lock};
 use crate::history::{self, Column, ColumnType, Kind, Purpose};
 use crate::system::lower_thread_priority;
 
