@@ -113,7 +113,7 @@ impl Static {
 pub struct Name {
     pub text: Bytes,
     /// Makes most comparisons cheap. An event has too few fields for collisions to cost much.
-    hash: u32,
+    pub hash: u32,
 }
 
 impl From<Bytes> for Name {

@@ -44,7 +44,14 @@ pub fn skip_while(text: &[u8], start: usize, test: impl Fn(u8) -> bool) -> usize
 
 /// Return the texts before and after the first `separator`. Without one, the second is empty.
 pub fn partition<'a>(text: &'a [u8], separator: &str) -> (&'a [u8], &'a [u8]) {
-    text.split_once_str(separator).unwrap_or((text, &text[text.len()..]))
+    split_once(text, separator).unwrap_or((text, &text[text.len()..]))
+}
+
+/// Return the texts before and after the first `separator`, which is short. A general search would take longer to set up.
+pub fn split_once<'a>(text: &'a [u8], separator: &str) -> Option<(&'a [u8], &'a [u8])> {
+    let start =
+        memchr::memchr_iter(*separator.as_bytes().first()?, text).find(|&start| has_at(text, start, separator))?;
+    Some((&text[..start], &text[start + separator.len()..]))
 }
 
 /// Return True for white space as regular expressions define it, which includes the vertical tab.
@@ -98,7 +105,7 @@ pub fn digest(text: &[u8], size_bytes: usize) -> Vec<u8> {
 
 /// Remove NUL bytes from both ends, and replace each inner run of them with U+FFFD. Also return the number of runs.
 pub fn replace_nuls(text: Bytes) -> (Bytes, u32) {
-    if !text.contains(&0) {
+    if text.find_byte(0).is_none() {
         return (text, 0);
     }
     let parts: Vec<&[u8]> = text.split(|&byte| byte == 0).filter(|part| !part.is_empty()).collect();

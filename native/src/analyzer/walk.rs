@@ -16,10 +16,10 @@ use crate::event::Event;
 use crate::memory::IgnorePeriod;
 use crate::memory::windows::{Sighting, add_event, end_count, list_counted};
 use crate::patterns::literal::PreparedLog;
-use crate::rules::Rule;
 use crate::rules::conditions::passes_all;
 use crate::rules::counts::{Plan, Plans, Search};
 use crate::rules::fields::fill_description;
+use crate::rules::{Child, Rule};
 use crate::text::{constant, format_number};
 use crate::verdict::Verdict;
 
@@ -84,6 +84,12 @@ impl<'r, 'w> Walk<'r, 'w> {
     fn has_decoder(&self, decoded_as: Option<u32>) -> bool {
         decoded_as.is_none() || decoded_as == self.decoder_number
     }
+
+    fn may_match(&self, child: &Child) -> bool {
+        self.has_decoder(child.decoded_as)
+            && child.field_screen.is_none_or(|screen| screen.passes(self.event))
+            && self.log.passes(&child.screen)
+    }
 }
 
 impl<'r> Evaluation<'r, '_> {
@@ -137,7 +143,7 @@ impl<'r> Evaluation<'r, '_> {
         let tries_all = self.options.tries_all || self.trace.is_some();
         walk.depth += 1;
         for child in &node.children {
-            if !(tries_all || (walk.has_decoder(child.decoded_as) && walk.log.passes(&child.screen))) {
+            if !(tries_all || walk.may_match(child)) {
                 continue;
             }
             if let Some(found) = self.find_rule(walk, child.node)? {

@@ -78,6 +78,16 @@ pub struct Decoder {
 pub struct Forest {
     named: Vec<usize>,
     unnamed: Vec<usize>,
+    /// The screen of each of `unnamed`. They stand together, because a log without a program meets a hundred of them.
+    #[serde(skip)]
+    screens: Vec<Screen>,
+}
+
+impl Forest {
+    pub fn copy_screens(&mut self, decoders: &[Arc<Decoder>]) {
+        let get_screen = |&number: &usize| decoders[number].prematch.as_ref().map(|prematch| prematch.1.clone());
+        self.screens = self.unnamed.iter().map(|number| get_screen(number).unwrap_or_default()).collect();
+    }
 }
 
 /// The root decoders of one forest that match each program.
@@ -111,7 +121,13 @@ impl<'a> Attempt<'a> {
     pub fn decode(mut self, event: &mut Event, forest: &Forest, cache: &mut RootCache) -> Option<&'a Arc<Decoder>> {
         let decoders = self.decoders;
         let named = event.program_name.as_ref().map(|program| self.find_named_roots(program, forest, cache));
-        let (root, root_end) = named.as_deref().unwrap_or(&forest.unnamed).iter().find_map(|&number| {
+        let screens =
+            if named.is_none() && self.uses_screens && self.trace.is_none() { &forest.screens[..] } else { &[] };
+        let mut roots = named.as_deref().unwrap_or(&forest.unnamed).iter().enumerate();
+        let (root, root_end) = roots.find_map(|(place, &number)| {
+            if screens.get(place).is_some_and(|screen| !self.log.passes(screen)) {
+                return None;
+            }
             let root = &decoders[number];
             Some((root, self.match_root(root, event)?))
         })?;

@@ -9,12 +9,12 @@
 //! `windows_values`. Source: docs/protocol/alerts.md 7.6.
 
 use bstr::ByteSlice;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::windows_audit::{name_category, name_change, name_subcategory};
 use super::windows_values::escape_xml_text;
 use super::windows_xml::{self, Element};
-use crate::event::Event;
+use crate::event::{Event, MAX_DYNAMIC_FIELDS};
 use crate::json::{self, Json};
 use crate::text::{constant, is_space, trim, trim_end};
 
@@ -27,6 +27,9 @@ pub const ATTRIBUTES: [(&str, &str, &str); 6] = [
     ("Execution", "ProcessID", "processID"),
     ("Execution", "ThreadID", "threadID"),
 ];
+/// The names of a usual event fit into this size, and its sections have at most this many fields.
+const NAMES_BYTES: usize = 1_024;
+const USUAL_FIELDS: usize = 24;
 const AUDIT_FAILURE: u128 = 0x10_0000_0000_0000;
 const AUDIT_SUCCESS: u128 = 0x20_0000_0000_0000;
 
@@ -39,6 +42,26 @@ pub struct Sections {
     pub dashed_names: Vec<Bytes>,
 }
 
+/// Makes many short texts in one block of memory.
+struct Names(BytesMut);
+
+impl Names {
+    fn new() -> Self {
+        Self(BytesMut::with_capacity(NAMES_BYTES))
+    }
+
+    fn join<const N: usize>(&mut self, parts: [&[u8]; N]) -> Bytes {
+        parts.iter().for_each(|part| self.0.extend_from_slice(part));
+        self.0.split().freeze()
+    }
+
+    /// Return the name of a field, which begins in lower case.
+    fn convert(&mut self, name: &[u8]) -> Bytes {
+        let Some((first, rest)) = name.split_first() else { return Bytes::new() };
+        escape_xml_text(self.join([&[first.to_ascii_lowercase()], rest]))
+    }
+}
+
 /// Give the event the log and the fields of the agent's `message`. The error says why the message is invalid.
 pub fn decode(event: &mut Event, message: &Json) -> Result<(), &'static str> {
     let Sections { mut members, dashed_names } =
@@ -46,7 +69,8 @@ pub fn decode(event: &mut Event, message: &Json) -> Result<(), &'static str> {
     if let Some(text) = message.get("Message").and_then(Json::as_text) {
         members[0].1.push((constant("message"), quote_message(text)));
     }
-    let mut log = Vec::with_capacity(event.log.len());
+    let (mut log, mut names) = (Vec::with_capacity(event.log.len()), Names::new());
+    event.dynamic.reserve(members.iter().map(|(_, fields)| fields.len()).sum::<usize>().min(MAX_DYNAMIC_FIELDS));
     log.extend(br#"{"win":{"#);
     for (index, (section, fields)) in members.into_iter().enumerate() {
         log.extend((index > 0).then_some(b','));
@@ -57,7 +81,7 @@ pub fn decode(event: &mut Event, message: &Json) -> Result<(), &'static str> {
             json::write_string(&mut log, &name);
             log.push(b':');
             json::write_string(&mut log, &value);
-            event.add(Bytes::from([b"win.", &section[..], b".", &name].concat()), value);
+            event.add(names.join([b"win.", &section, b".", &name]), value);
         }
         log.push(b'}');
     }
@@ -85,15 +109,16 @@ fn quote_message(text: &[u8]) -> Bytes {
 /// All sections but `System` and `EventData` share one object, which is named after their last child.
 pub fn read_sections(xml: &Bytes) -> Result<Sections, &'static str> {
     let root = windows_xml::parse(xml)?;
-    let (mut system, mut data, mut others, mut other_name) = (Vec::new(), Vec::new(), Vec::new(), None);
+    let (mut system, mut data) = (Vec::with_capacity(USUAL_FIELDS), Vec::with_capacity(USUAL_FIELDS));
+    let (mut others, mut other_name, mut names) = (Vec::new(), None, Names::new());
     for section in &root.children {
         for element in &section.children {
             match section.tag {
-                b"System" => read_system_element(xml, element, &mut system),
-                b"EventData" => data.push((name_data_element(element), element.text)),
+                b"System" => read_system_element(xml, element, &mut names, &mut system),
+                b"EventData" => data.push((name_data_element(element, &mut names), element.text)),
                 _ => {
-                    other_name = Some(to_field_name(element.tag));
-                    others.extend(element.children.iter().map(|child| (to_field_name(child.tag), child.text)));
+                    other_name = Some(names.convert(element.tag));
+                    others.extend(element.children.iter().map(|child| (names.convert(child.tag), child.text)));
                 }
             }
         }
@@ -114,13 +139,7 @@ fn find_last<'a>(fields: &'a Fields, name: &str) -> Option<&'a Bytes> {
     fields.iter().rfind(|(own, _)| own == name).map(|(_, value)| value)
 }
 
-fn to_field_name(name: &[u8]) -> Bytes {
-    let mut name = name.to_vec();
-    name.iter_mut().take(1).for_each(u8::make_ascii_lowercase);
-    escape_xml_text(name.into())
-}
-
-fn read_system_element(xml: &Bytes, element: &Element, fields: &mut Fields) {
+fn read_system_element(xml: &Bytes, element: &Element, names: &mut Names, fields: &mut Fields) {
     match element.tag {
         b"Provider" | b"TimeCreated" | b"Execution" => {
             for (name, value) in element.list_attributes() {
@@ -131,7 +150,7 @@ fn read_system_element(xml: &Bytes, element: &Element, fields: &mut Fields) {
         }
         b"Correlation" | b"Security" => {}
         tag if element.text.is_empty() && !matches!(tag, b"Channel" | b"Level" | b"Keywords") => {}
-        tag => fields.push((to_field_name(tag), escape_xml_text(xml.slice_ref(element.text)))),
+        tag => fields.push((names.convert(tag), escape_xml_text(xml.slice_ref(element.text)))),
     }
 }
 
@@ -153,13 +172,12 @@ fn name_severity(level: &[u8], keywords: &[u8]) -> &'static str {
 }
 
 /// Return the field name of an element of `EventData`, which is empty for a value without a name.
-fn name_data_element(element: &Element) -> Bytes {
+fn name_data_element(element: &Element, names: &mut Names) -> Bytes {
     if element.tag != b"Data" {
-        return to_field_name(element.tag);
+        return names.convert(element.tag);
     }
-    let attributes = element.list_attributes();
-    let named = attributes.iter().rfind(|(name, _)| name == b"Name").or(attributes.first());
-    named.map(|(_, value)| to_field_name(value)).unwrap_or_default()
+    let named = element.list_attributes().reduce(|chosen, next| if next.0 == b"Name" { next } else { chosen });
+    named.map(|(_, value)| names.convert(value)).unwrap_or_default()
 }
 
 fn read_values(xml: &Bytes, texts: Vec<(Bytes, &[u8])>) -> Fields {
@@ -167,14 +185,17 @@ fn read_values(xml: &Bytes, texts: Vec<(Bytes, &[u8])>) -> Fields {
         let length = trim_end(text, |byte| byte == b' ').len().max(1);
         escape_xml_text(xml.slice_ref(&text[..length]))
     };
+    let mut values = Vec::with_capacity(texts.len());
     let present = texts.into_iter().filter(|(_, text)| !matches!(*text, b"" | b"-" | b"(NULL)"));
-    present.map(|(name, text)| (name, read_value(text))).collect()
+    values.extend(present.map(|(name, text)| (name, read_value(text))));
+    values
 }
 
 /// Return the named values, then the words for the codes of an audit policy, then the values without a name.
-fn complete_event_data(values: Fields) -> Fields {
+fn complete_event_data(mut fields: Fields) -> Fields {
     const CHANGES: &str = "auditPolicyChanges";
-    let (unnamed, mut fields): (Fields, Fields) = values.into_iter().partition(|(name, _)| name.is_empty());
+    let unnamed: Fields = fields.iter().filter(|(name, _)| name.is_empty()).cloned().collect();
+    fields.retain(|(name, _)| !name.is_empty());
     let mut words = Vec::new();
     if let (Some(category), Some(subcategory)) = (find_last(&fields, "categoryId"), find_last(&fields, "subcategoryId"))
     {

@@ -21,21 +21,21 @@ pub struct Element<'a> {
 
 impl<'a> Element<'a> {
     /// Return the names and the values of the attributes.
-    pub fn list_attributes(&self) -> Vec<(&'a [u8], &'a [u8])> {
-        let (text, mut position, mut attributes) = (self.attributes, 0, Vec::new());
-        while position < text.len() {
-            let start = skip_while(text, position, is_space);
-            let name_end = skip_while(text, start, |byte| !is_space(byte) && byte != b'=');
-            let is_word_start = start == 0 || start > position;
-            match read_value(text, name_end).filter(|_| is_word_start && name_end > start) {
-                Some((value, end)) => {
-                    attributes.push((&text[start..name_end], value));
+    pub fn list_attributes(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let (text, mut position) = (self.attributes, 0);
+        std::iter::from_fn(move || {
+            while position < text.len() {
+                let start = skip_while(text, position, is_space);
+                let name_end = skip_while(text, start, |byte| !is_space(byte) && byte != b'=');
+                let is_word_start = start == 0 || start > position;
+                if let Some((value, end)) = read_value(text, name_end).filter(|_| is_word_start && name_end > start) {
                     position = end;
+                    return Some((&text[start..name_end], value));
                 }
-                None => position = skip_while(text, start, |byte| !is_space(byte)),
+                position = skip_while(text, start, |byte| !is_space(byte));
             }
-        }
-        attributes
+            None
+        })
     }
 }
 

@@ -4,7 +4,7 @@
 //! trigrams once. A `Screen` then tests three bits for each text.
 
 use std::borrow::Cow;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use memchr::memmem::Finder;
@@ -64,7 +64,7 @@ impl PreparedLog {
 
     /// Return False if the log surely has none of the screen's texts.
     pub fn passes(&self, screen: &Screen) -> bool {
-        if screen.0.is_empty() {
+        if screen.is_empty() {
             return true;
         }
         let filter = self.trigrams.get_or_init(|| {
@@ -74,7 +74,12 @@ impl PreparedLog {
             }
             filter
         });
-        screen.0.iter().any(|bits| bits.iter().all(|&bit| filter[usize::from(bit / 64)] >> (bit % 64) & 1 == 1))
+        let has_all = |bits: &[u16; 3]| bits.iter().all(|&bit| filter[usize::from(bit / 64)] >> (bit % 64) & 1 == 1);
+        match screen {
+            Screen::Open => true,
+            Screen::Few(texts) => texts.iter().any(has_all),
+            Screen::Many(texts) => texts.iter().any(has_all),
+        }
     }
 }
 
@@ -85,7 +90,13 @@ fn hash_trigram(bytes: &[u8]) -> u16 {
 
 /// The first, middle and last trigram of some texts, one of which a match needs. An empty screen passes every log.
 #[derive(Clone, Default)]
-pub struct Screen(Box<[[u16; 3]]>);
+pub enum Screen {
+    #[default]
+    Open,
+    /// Most screens need no memory elsewhere, which the cache would lack. A spare place repeats the last text.
+    Few([[u16; 3]; 3]),
+    Many(Arc<[[u16; 3]]>),
+}
 
 impl Screen {
     /// `texts` are in lower case. One that is too short for a trigram makes the screen empty.
@@ -94,11 +105,42 @@ impl Screen {
             let last = text.len().checked_sub(3)?;
             Some([last, last / 2, 0].map(|start| hash_trigram(&text[start..])))
         };
-        Self(texts.into_iter().map(pick_bits).collect::<Option<_>>().unwrap_or_default())
+        let texts: Vec<_> = texts.into_iter().map(pick_bits).collect::<Option<_>>().unwrap_or_default();
+        match texts.len() {
+            0 => Self::Open,
+            count @ ..=3 => Self::Few(std::array::from_fn(|place| texts[place.min(count - 1)])),
+            _ => Self::Many(texts.into()),
+        }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        matches!(self, Self::Open)
+    }
+}
+
+/// The starts that a matching text can have, as bits. A start is the first four bytes, or the whole of a shorter text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Starts(u64);
+
+impl Starts {
+    pub const ANY: Self = Self(u64::MAX);
+    const BYTES: usize = 4;
+
+    /// Return the starts of the texts that begin with `prefix`, or that equal it, without regard to ASCII case.
+    pub fn of_prefix(prefix: &[u8], is_whole: bool) -> Self {
+        if prefix.len() < Self::BYTES && !is_whole {
+            return Self::ANY;
+        }
+        let start = prefix.iter().take(Self::BYTES).fold(0u32, |start, byte| start << 8 | u32::from(byte | 0x20));
+        Self(1 << (start.wrapping_mul(0x9E37_79B1) >> 26))
+    }
+
+    pub fn of_any(alternatives: impl Iterator<Item = Self>) -> Self {
+        Self(alternatives.fold(0, |all, one| all | one.0))
+    }
+
+    pub fn allows(self, text: &[u8]) -> bool {
+        self.0 & Self::of_prefix(text, true).0 != 0
     }
 }
 

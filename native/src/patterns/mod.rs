@@ -16,7 +16,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use serde::Deserialize;
 
-use literal::{Screen, Subject};
+use literal::{Screen, Starts, Subject};
 use osmatch::OsMatch;
 use osregex::OsRegex;
 use pcre2::Pcre2;
@@ -85,6 +85,16 @@ impl Pattern {
             Self::OsRegex(pattern) => pattern.search(subject, wants_captures, limit),
             Self::Pcre2(pattern) => pattern.search(subject, true, limit),
             Self::String(text) => (text == subject.text).then(|| ends_at(text.len() as isize - 1)),
+        }
+    }
+
+    /// Return the starts that a matching subject can have.
+    pub fn find_starts(&self) -> Starts {
+        match self {
+            Self::OsMatch(pattern) => pattern.find_starts(),
+            Self::OsRegex(pattern) => pattern.find_starts(),
+            Self::Pcre2(_) => Starts::ANY,
+            Self::String(text) => Starts::of_prefix(text, true),
         }
     }
 

@@ -7,7 +7,7 @@
 //!
 //! ASCII letters match in both cases. Source: docs/protocol/decoding.md 3.1.
 
-use super::literal::{Literal, Subject};
+use super::literal::{Literal, Starts, Subject};
 
 pub struct OsMatch {
     is_negated: bool,
@@ -48,6 +48,13 @@ impl OsMatch {
             }
         });
         is_found != self.is_negated
+    }
+
+    pub fn find_starts(&self) -> Starts {
+        Starts::of_any(self.alternatives.iter().map(|one| match one.at_start && !self.is_negated {
+            true => Starts::of_prefix(&one.literal.text, one.at_end),
+            false => Starts::ANY,
+        }))
     }
 
     /// Return texts of which each match has one; none if they are not known.

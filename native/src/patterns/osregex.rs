@@ -14,7 +14,7 @@ use std::sync::OnceLock;
 
 use regex::bytes::Regex;
 
-use super::literal::{Literal, Subject};
+use super::literal::{Literal, Starts, Subject};
 use super::work_limit::WorkLimit;
 use super::{Found, linear};
 use crate::text::skip_while;
@@ -146,6 +146,14 @@ impl OsRegex {
             let lowered = lowered.get_or_insert_with(|| subject.to_lower());
             alternative.search(lowered, wants_captures && self.has_groups, limit)
         })
+    }
+
+    pub fn find_starts(&self) -> Starts {
+        let is_whole = |one: &Alternative| one.at_end && one.items.iter().all(|item| item.kind == Kind::Literal);
+        Starts::of_any(self.alternatives.iter().map(|one| match one.at_start {
+            true => Starts::of_prefix(&one.leading, is_whole(one)),
+            false => Starts::ANY,
+        }))
     }
 
     /// Return texts of which each match has one. An empty text means that they are not known.

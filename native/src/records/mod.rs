@@ -220,12 +220,13 @@ pub struct Writer {
     layout: Option<Layout>,
     json: JsonEncoder,
     answers: Answers,
+    last_sizes: [usize; 5],
 }
 
 impl Writer {
     pub fn new(plan: Plan) -> Self {
         let layout = plan.custom_layout.as_ref().map(Layout::new);
-        Self { json: JsonEncoder::new(&plan), layout, plan, answers: Answers::default() }
+        Self { json: JsonEncoder::new(&plan), layout, plan, answers: Answers::default(), last_sizes: [0; 5] }
     }
 
     /// Ask the host again which rules can trigger a response.
@@ -241,6 +242,9 @@ impl Writer {
     /// Return the records of the outcomes. The first alert will stand at `offset` in alerts.log, or else in alerts.json.
     pub fn write<'a>(&mut self, host: &dyn Host, outcomes: &'a [Outcome], offset: u64) -> Batch<'a> {
         let (mut batch, mut spool) = (Batch { offset, ..Batch::default() }, Spool::default());
+        // A text that grows is copied each time, so each begins with room for a batch like the last one.
+        batch.files.list().into_iter().zip(self.last_sizes).for_each(|(file, size)| file.reserve(2 * size));
+        spool.reserve(outcomes);
         for (place, outcome) in outcomes.iter().enumerate() {
             let event_id = outcome.arrival.as_ref().map_or(&[][..], |arrival| &arrival.id);
             let mut layers = [&outcome.verdict].into_iter().chain(&outcome.verdict.further);
@@ -252,6 +256,7 @@ impl Writer {
                 batch.failures.push((&outcome.verdict.event, fault));
             }
         }
+        self.last_sizes = batch.files.list().map(|file| file.len());
         Batch { spool: spool.finish(), ..batch }
     }
 

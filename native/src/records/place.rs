@@ -9,7 +9,7 @@ use bstr::ByteSlice;
 
 use crate::event::{Event, LOCAL_AGENT};
 use crate::patterns::fixed::Fixed;
-use crate::text::has_at;
+use crate::text::{has_at, split_once};
 
 static SHOWN_HOST: Fixed = Fixed::anchored(r"[A-Z][a-z][a-z] [ 0123][0-9] [0-9][0-9]:[0-9][0-9]:[0-9][0-9] ([^ ]++)");
 /// Wazuh shows no host for an ISO time with an IPv4 address behind it.
@@ -23,7 +23,7 @@ pub fn is_keepalive(event: &Event) -> bool {
 
 /// Return the name in parentheses at the start, and the text behind its blank.
 fn split_name(location: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (name, rest) = location.strip_prefix(b"(")?.split_once_str(")")?;
+    let (name, rest) = split_once(location.strip_prefix(b"(")?, ")")?;
     Some((name, rest.strip_prefix(b" ")?))
 }
 

@@ -11,7 +11,7 @@ use crate::event::{Arrival, Event, LOCAL_AGENT, queue};
 use crate::json::write_string;
 use crate::packer::Packer;
 use crate::text::format_number;
-use crate::verdict::{RuleInfo, Verdict};
+use crate::verdict::{Outcome, RuleInfo, Verdict};
 
 /// A larger batch is divided into several records.
 pub const MAX_RECORD_EVENTS: usize = 2_000;
@@ -89,6 +89,14 @@ pub(super) struct Spool {
 }
 
 impl Spool {
+    /// Make room for the usual columns of these events.
+    pub fn reserve(&mut self, outcomes: &[Outcome]) {
+        let size = outcomes.iter().map(|outcome| outcome.verdict.event.full_log.len() + 4).sum::<usize>();
+        for data in [&mut self.columns.messages.data, &mut self.columns.fields.data, &mut self.columns.texts.0] {
+            data.reserve((2 * size).min(FULL_RECORD_BYTES));
+        }
+    }
+
     pub fn add(
         &mut self,
         host: &dyn Host,

@@ -10,7 +10,7 @@ use super::fields::Field;
 use crate::calendar::DateTime;
 use crate::event::{Event, Static};
 use crate::patterns::Pattern;
-use crate::patterns::literal::{PreparedLog, Screen, Subject};
+use crate::patterns::literal::{PreparedLog, Screen, Starts, Subject};
 use crate::patterns::work_limit::WorkLimit;
 use crate::text::{Address, partition};
 
@@ -52,6 +52,20 @@ pub enum Check {
     Compiled {
         name: CompiledRule,
     },
+}
+
+/// A dynamic field that an event needs, and the starts that its value can have.
+#[derive(Clone, Copy)]
+pub struct FieldScreen {
+    name_hash: u32,
+    pub starts: Starts,
+}
+
+impl FieldScreen {
+    /// Return False if the event surely fails the check.
+    pub fn passes(self, event: &Event) -> bool {
+        event.dynamic.iter().any(|(name, value)| name.hash == self.name_hash && self.starts.allows(value))
+    }
 }
 
 /// The length of the network's addresses in bits, and its base and mask.
@@ -128,6 +142,14 @@ impl Check {
             }
             _ => None,
         }
+    }
+
+    /// Return the screen of a pattern on a dynamic field; None for another check.
+    pub fn build_field_screen(&self) -> Option<FieldScreen> {
+        let Self::Pattern { field: Field::Dynamic(name), pattern, negated, plain_field: None } = self else {
+            return None;
+        };
+        Some(FieldScreen { name_hash: name.hash, starts: if *negated { Starts::ANY } else { pattern.find_starts() } })
     }
 
     /// Return the value that the check tests, if it tests one.

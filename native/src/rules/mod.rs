@@ -15,10 +15,10 @@ use serde::Deserialize;
 
 use crate::decoders::tree::{Decoder, Forest};
 use crate::memory::throttles::Throttle;
-use crate::patterns::literal::Screen;
+use crate::patterns::literal::{Screen, Starts};
 use crate::sigma::SigmaRules;
 use crate::verdict::RuleInfo;
-use conditions::Check;
+use conditions::{Check, FieldScreen};
 use counts::Search;
 use fields::{Alias, Field};
 use lists::{List, Lookup};
@@ -81,12 +81,13 @@ pub struct Node {
 pub struct Child {
     pub node: usize,
     pub decoded_as: Option<u32>,
-    pub screen: Arc<Screen>,
+    pub screen: Screen,
+    pub field_screen: Option<FieldScreen>,
 }
 
 impl From<usize> for Child {
     fn from(node: usize) -> Self {
-        Self { node, decoded_as: None, screen: Arc::default() }
+        Self { node, decoded_as: None, screen: Screen::Open, field_screen: None }
     }
 }
 
@@ -131,11 +132,15 @@ impl Ruleset {
         let build_link = |node: &Node| {
             let rule = &ruleset.rules[node.rule];
             let screen = rule.checks.iter().filter_map(Check::build_screen).find(|screen| !screen.is_empty());
-            (rule.decoded_as, Arc::new(screen.unwrap_or_default()))
+            let field_screens = rule.checks.iter().filter_map(Check::build_field_screen);
+            (rule.decoded_as, screen.unwrap_or_default(), field_screens.min_by_key(|one| one.starts == Starts::ANY))
         };
         let links: Vec<_> = ruleset.nodes.iter().map(build_link).collect();
         for child in ruleset.nodes.iter_mut().flat_map(|node| &mut node.children) {
-            (child.decoded_as, child.screen) = links[child.node].clone();
+            (child.decoded_as, child.screen, child.field_screen) = links[child.node].clone();
+        }
+        for forest in [&mut ruleset.forest].into_iter().chain(ruleset.starter.as_mut().map(|layer| &mut layer.forest)) {
+            forest.copy_screens(&ruleset.decoders);
         }
         Ok(ruleset)
     }
