@@ -17,9 +17,8 @@ from pathlib import Path
 import uvloop
 
 from garrison.config.home import Home
-from garrison.config.model import WalMode
+from garrison.config.model import InternalOptions, WalMode
 from garrison.core.clock import SystemClock
-from garrison.ingest.intake import ROUND_PAUSE_S
 from garrison.ingest.wal import WriteAheadLog, journal_folder
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import CipherMethod, decrypt_envelope, derive_channel_key, encrypt_envelope
@@ -36,7 +35,7 @@ async def cost_us(one_round: Callable[[], object]) -> float:
     began = time.process_time()
     for _ in range(ROUNDS):
         one_round()
-        await asyncio.sleep(ROUND_PAUSE_S)
+        await asyncio.sleep(InternalOptions().garrison_round_pause_ms / 1000)
     return (time.process_time() - began) / ROUNDS / ROUND_EVENTS * 1e6
 
 

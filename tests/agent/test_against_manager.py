@@ -155,7 +155,7 @@ def test_captured_traffic_between_agent_and_manager_follows_the_wazuh_protocol(t
             assert events[0] == event_line.WireEvent(
                 "1", b"wazuh-agent", b"ossec: Agent started: 'web01->any'."
             )
-            assert [event.message for event in events[1:]] == [b"one: |two|", b"three \\ vier"]
+            assert [event.text for event in events[1:]] == [b"one: |two|", b"three \\ vier"]
             assert from_agent[-1] == control.SHUTDOWN
             kinds = {
                 type(control.decode_from_agent(m)).__name__

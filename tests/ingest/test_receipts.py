@@ -51,7 +51,16 @@ def test_the_wal_is_checkpointed_each_time_the_number_of_agents_with_a_backlog_h
         host, deps = Mock(), Mock()
         budgets, deps.max_threads = Mock(max_unbilled=(1, 1)), 0
         intake = EventIntake(
-            host, deps, 1, Mock(), Mock(), budgets=budgets, peers=list, on_overload=Mock(), on_recovery=Mock()
+            host,
+            deps,
+            1,
+            Mock(),
+            Mock(),
+            pace=Mock(),
+            budgets=budgets,
+            peers=list,
+            on_overload=Mock(),
+            on_recovery=Mock(),
         )
         intake.receipts = noted = Mock()
         served: list[int] = []

@@ -7,7 +7,6 @@ Source: docs/protocol/alerts.md.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
@@ -27,19 +26,14 @@ from garrison.alerts.rotation import (
 )
 from garrison.alerts.spool_record import AGE_FIELD, FIELD_COLUMNS, HASH_FIELDS, SpoolBatch, pick_column_values
 from garrison.alerts.stored_text import encode_log_text
+from garrison.analysis.core_faults import log_core_fault
 from garrison.analysis.event import MitreMark, RuleInfo, Verdict
 from garrison.analysis.native import RecordWriter, Verdicts
-from garrison.core.log import printable
-
-MAX_REPORTED_BYTES = 2_000
-"""The part of a failed event that the log keeps for a report of the fault."""
 
 _STREAMS = (ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT, FIREWALL_TEXT)
 _COLUMNS = [[name.encode() for name in names] for names in (*FIELD_COLUMNS.values(), HASH_FIELDS)]
 
 RuleTest = Callable[[RuleInfo], bool]
-
-log = logging.getLogger(__name__)
 
 
 def null_agent_ip_lookup(agent_id: str) -> str | None:
@@ -157,8 +151,7 @@ class RecordFormatter:
         """
         files, spool, levels, times, responders, failures = self._writer.write(verdicts, offset, can_respond)
         for location, full_log, fault in failures:
-            shown = printable(fault, 500), printable(location), printable(full_log, MAX_REPORTED_BYTES)
-            log.error("The records of an event could not be formatted: %s. Please report it: %s: %s", *shown)
+            log_core_fault("The records of an event could not be formatted", fault, location, full_log)
         texts = dict(zip(_STREAMS, files, strict=True))
         return Records(texts, list(map(SpoolBatch._make, spool)), levels, times, responders, len(failures))
 

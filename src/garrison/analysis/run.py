@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from garrison.analysis import native
+from garrison.analysis.core_faults import log_core_fault
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.module_json import NoEvent, StateOnly
@@ -20,7 +21,6 @@ from garrison.analysis.native import Arrivals, Decoded, Verdicts
 from garrison.analysis.program import Program
 from garrison.analysis.state import DEFAULT_BYTES, State
 from garrison.analysis.tables import load_into_core
-from garrison.core.log import printable
 
 REPLACED: Final = b"replaced_characters"
 """This field is added to events in which unreadable characters were replaced; its value is their number."""
@@ -30,9 +30,6 @@ DROPPED_FIELDS: Final = b"dropped_fields"
 
 MAX_SEARCH_S: Final = 0.2
 """The time for the long pattern searches of one event's decoding, and again for those of its rules."""
-
-MAX_REPORTED_BYTES: Final = 2_000
-"""The part of a failed event that the log keeps for a report of the fault."""
 
 _MODULE_QUEUES: Final = "".join(MODULES)
 
@@ -132,8 +129,5 @@ class Analyzer:
         """Log and count the events of a batch that failed in the core, and return the batch."""
         for arrival, fault in verdicts.list_failures():
             self.state.failed += 1
-            shown = printable(arrival.location), printable(arrival.message, MAX_REPORTED_BYTES)
-            log.error(
-                "An event could not be analyzed: %s. Please report it: %s: %s", printable(fault, 500), *shown
-            )
+            log_core_fault("An event could not be analyzed", fault, arrival.location, arrival.message)
         return verdicts

@@ -10,7 +10,8 @@ from pathlib import Path
 from garrison.bench.load.marks import LatencyMarkReader
 from garrison.core.tasks import TaskSet
 
-POLL_INTERVAL_S = 0.005
+POLL_INTERVAL_S = 0.001
+"""Half of this time counts as delay of each alert, so it must be small beside a node's own."""
 READ_BYTES = 4 * 1024 * 1024
 
 

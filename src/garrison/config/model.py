@@ -868,6 +868,13 @@ class InternalOptions(Options):
         "New agents that a node admits in a second; 0: no limit. The others wait.",
         former_name="garrison.admit_per_s",
     )
+    garrison_round_pause_ms: int = _declare_internal_option(
+        "garrison.round_pause_ms",
+        4,
+        1,
+        100,
+        "The shortest pause between two reads of a busy node. A longer one saves CPU time, and delays alerts.",
+    )
     garrison_max_agents: int = _declare_internal_option(
         "garrison.max_agents",
         0,

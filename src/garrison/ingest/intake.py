@@ -24,6 +24,7 @@ from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.protocol.session import ChannelSession
 from garrison.ingest.read_poller import ReadPoller
 from garrison.ingest.receipts import EventReceipts
+from garrison.ingest.round_pace import RoundPace
 from garrison.ingest.sender_budgets import SenderBudgets
 from garrison.ingest.socket_tables import SocketTables
 from garrison.ingest.status_reporter import StatusReporter
@@ -35,12 +36,6 @@ from garrison.wire.event_line import format_agent_location
 
 MAX_FULL_S = 10.0
 """Time for which the event queue may be full before agents are handed over to other nodes."""
-
-ROUND_PAUSE_S = 0.005
-"""The pause between two rounds while data comes more often than this. A longer one saves CPU time, and delays alerts.
-
-A killed node loses what agents without receipts have sent in that time.
-"""
 
 KEEPALIVE_INTERVAL_S, MAX_KEEPALIVES = 0.2, 100
 """While rounds follow each other, repeated keepalives are answered together at this time or number, which saves CPU."""
@@ -96,6 +91,7 @@ class EventIntake:
         reports: StatusReporter,
         task_set: TaskSet,
         *,
+        pace: RoundPace,
         budgets: SenderBudgets,
         peers: Callable[[], Iterable[TcpPeer]],
         on_overload: Callable[[], None],
@@ -106,6 +102,7 @@ class EventIntake:
         self._queue_size = queue_size
         self._reports = reports
         self._task_set = task_set
+        self._pace = pace
         self.budgets = budgets
         self._peers = peers
         self._on_overload = on_overload
@@ -146,14 +143,14 @@ class EventIntake:
     def _read_after_idle_time(self) -> None:
         """Read at once. If the last such call was a moment ago, let the next rounds follow by a timer."""
         now = asyncio.get_running_loop().time()
-        is_busy, self._woken_at = now - self._woken_at < ROUND_PAUSE_S, now
+        is_busy, self._woken_at = now - self._woken_at < self._pace.pause_s, now
         if self._round_timer is not None:
             return  # the event loop saw the data before the poller was muted
         self._read_round()
         self._answer_keepalives()
         if is_busy:
             self.poller.set_muted(True)
-            self._round_timer = asyncio.get_running_loop().call_later(ROUND_PAUSE_S, self._read_by_timer)
+            self._round_timer = asyncio.get_running_loop().call_later(self._pace.pause_s, self._read_by_timer)
 
     def _read_by_timer(self) -> None:
         loop, has_more = asyncio.get_running_loop(), None
@@ -162,9 +159,13 @@ class EventIntake:
         finally:
             if has_more is None:
                 self._round_timer = None
+                self._pace.reset()
                 self.poller.set_muted(False)
             else:
-                self._round_timer = loop.call_later(0 if has_more else ROUND_PAUSE_S, self._read_by_timer)
+                self._pace.update(loop.time())
+                self._round_timer = loop.call_later(
+                    0 if has_more else self._pace.pause_s, self._read_by_timer
+                )
         if has_more is None or loop.time() >= self._answers_due_at or len(self._alive) >= MAX_KEEPALIVES:
             self._answers_due_at = loop.time() + KEEPALIVE_INTERVAL_S
             self._answer_keepalives()
@@ -193,8 +194,8 @@ class EventIntake:
         self.flush_events(result.senders)
         if stopped or len(self._scheduler):
             self._schedule_backlog_processing()
-        else:
-            self.checkpoint()
+        elif self.receipts is not None:
+            self.receipts.checkpoint(self._slowed, at)
         self._pause_agents_if_journal_full()
         for peer in ended:
             peer.close()

@@ -23,6 +23,7 @@ from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.protocol import effects as effects_of
 from garrison.ingest.protocol.effects import Effect
 from garrison.ingest.protocol.message_reader import Rules
+from garrison.ingest.round_pace import RoundPace
 from garrison.ingest.sender_budgets import SenderBudgets
 from garrison.ingest.status_reporter import StatusReporter
 from garrison.ingest.tcp_peer import Peer, TcpPeer
@@ -77,6 +78,7 @@ class SessionDriver:
             config.queue_size,
             self.reports,
             self.task_set,
+            pace=RoundPace(options.garrison_round_pause_ms / 1000),
             budgets=SenderBudgets(
                 "agent", options.garrison_agent_eps, options.garrison_agent_kb_per_s, deps.node_budget
             ),
