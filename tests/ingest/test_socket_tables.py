@@ -6,6 +6,7 @@ import os
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -92,3 +93,15 @@ def test_a_kernel_that_refuses_the_tables_is_reported(caplog: pytest.LogCaptureF
     tables = SocketTables(Mock(add_table=Mock(side_effect=OSError(38, "Function not implemented"))))
     tables.start(3, Mock())
     assert not len(tables) and "Function not implemented" in tables.problem and "LimitNOFILE" in caplog.text
+
+
+def test_a_connection_that_the_node_closes_gives_its_unread_events(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with connect_through_tables(tmp_path) as (node, web, _):
+            lines = [b"%d" % number for number in range(300)]
+            web.send(*[b"1:a:" + line for line in lines])
+            node.server.driver.handover.disconnect_if_removed_or_rekeyed(replace(WEB, key="e" * 64))
+            assert await web.ended()
+            await until(lambda: [event.message for event in node.events] == lines)
+
+    scene(play())

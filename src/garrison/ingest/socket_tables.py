@@ -174,6 +174,12 @@ class TableTransport(asyncio.Transport):
     def is_closing(self) -> bool:
         return self._is_closing
 
+    def pause_reading(self) -> None:
+        """Do nothing, because only the poller reads. A closing connection calls this after it has left the poller."""
+
+    def resume_reading(self) -> None:
+        """Do nothing, like `pause_reading`."""
+
     def get_write_buffer_size(self) -> int:
         return len(self.unsent)
 
