@@ -7,6 +7,7 @@ import random
 import socket
 import time
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -236,3 +237,34 @@ def test_an_agent_that_pings_and_never_reads_loses_only_its_own_connection(tmp_p
             await until(lambda: [event.message for event in node.events] == [b"undisturbed"])
 
     scene(play())
+
+
+@pytest.mark.parametrize("repeats", [1, 2])
+def test_a_fault_in_a_repeated_keepalive_ends_only_its_connection(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, repeats: int
+) -> None:
+    class Bundles(dict[tuple[str, ...], Any]):
+        def get(self, groups: tuple[str, ...], default: Any = None) -> None:
+            assert groups != WEB.groups, "a bug"
+
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            web, db = [await StockAgent(agent).connect(node.port) for agent in (WEB, DB)]
+            for agent in (web, db):
+                assert await agent.hello() == control.ACK
+                agent.keepalive()
+                assert await agent.receive() == control.ACK
+            node.bundles = Bundles()
+            for _ in range(repeats):
+                web.keepalive()
+            db.keepalive()
+            db.send(*[b"1:a:x"] * (300 if repeats > 1 else 1))
+            assert await db.receive(10) == control.ACK
+            await until(
+                lambda: node.count == (300 if repeats > 1 else 1) and node.lost == [WEB.id], within_s=10
+            )
+            db.close()
+            web.close()
+
+    scene(play())
+    assert "could not be processed" in caplog.text

@@ -80,6 +80,13 @@ def _has_had_turn(session: ChannelSession) -> bool:
     return messages >= MAX_STEP_MESSAGES or size_bytes >= MAX_STEP_BYTES
 
 
+def _close_after_fault(peer: Peer) -> None:
+    """Log the present exception. A bug of ours ends this connection and keeps the data of the others."""
+    log.exception("The data of the agent at %s could not be processed.", peer.source)
+    peer.session.closed = True
+    peer.close()
+
+
 class EventIntake:
     """Moves events from the sockets of agents to the node's event sink, with batching, fair scheduling and
     backpressure.
@@ -173,8 +180,14 @@ class EventIntake:
         peers, self._alive = self._alive, []
         with self._reports.batch():
             for peer in peers:
-                if effects := peer.session.take_repeated_keepalives():
-                    self._host.perform_effects(peer, effects)
+                self._answer_keepalives_of(peer)
+
+    def _answer_keepalives_of(self, peer: Peer) -> None:
+        try:
+            if effects := peer.session.take_repeated_keepalives():
+                self._host.perform_effects(peer, effects)
+        except Exception:  # noqa: BLE001 (it is logged)
+            _close_after_fault(peer)
 
     def _read_round(self) -> bool | None:
         """Read the sockets, and pass on their events. Return True if data may be left, and None if there was none."""
@@ -208,8 +221,7 @@ class EventIntake:
                 self._charge_budget(peer, now)
                 session = peer.session
                 if not (session.has_backlog or session.channel.is_broken):
-                    if effects := session.take_repeated_keepalives():
-                        self._host.perform_effects(peer, effects)
+                    self._answer_keepalives_of(peer)
                 elif self._scheduler.is_budget_exhausted or peer in self._slowed or _has_had_turn(session):
                     self.schedule_backlog(peer)
                     peer.pause()
@@ -221,11 +233,8 @@ class EventIntake:
             effects = peer.session.process_backlog(now, at)
             self._scheduler.count_messages(*peer.session.channel.step)
             self._host.perform_effects(peer, effects)
-        except Exception:
-            # A bug of ours ends this connection and keeps the data of the others.
-            log.exception("The data of the agent at %s could not be processed.", peer.source)
-            peer.session.closed = True
-            peer.close()
+        except Exception:  # noqa: BLE001 (it is logged)
+            _close_after_fault(peer)
 
     def receive(self, peer: TcpPeer, data: bytes) -> None:
         """Journal and process data of a bound agent that was read outside of a round."""
