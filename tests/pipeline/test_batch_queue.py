@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -41,6 +42,24 @@ def test_a_batch_waits_for_a_slower_one_before_it() -> None:
         assert (queue.size, queue.get_oldest_position(5)) == (0, 5)
 
     asyncio.run(play())
+
+
+def test_a_batch_that_fails_does_not_hold_up_the_later_ones(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(batch_queue, "LOAD_PERIOD_S", 0.0)
+    monkeypatch.setattr(batch_queue, "HIGH_LOAD", 0.0)
+
+    async def play() -> None:
+        turns = list[int]()
+        queue = BatchQueue(lambda position, _: turns.append(position), ThreadLimit(1))
+        queue.submit(0, make_batch(1), lambda _: None)
+        queue.submit(1, make_batch(100), Mock(side_effect=RuntimeError("a bug")))
+        queue.submit(101, make_batch(1), lambda _: None)
+        await until(lambda: turns == [0, 101], within_s=10)
+
+    asyncio.run(play())
+    assert "a bug" in caplog.text
 
 
 def test_a_full_queue_makes_the_sender_wait() -> None:

@@ -13,6 +13,7 @@ Source: docs/decisions/069-threads-in-place-of-processes.md.
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
 from collections import deque
 from collections.abc import Callable
@@ -21,6 +22,8 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from garrison.analysis.native import Arrivals
+
+log = logging.getLogger(__name__)
 
 HIGH_LOAD, LOAD_PERIOD_S = 0.4, 0.5
 """Threads are used after a period in which the analysis took this share of a core. Below it, they only cost CPU time."""
@@ -90,7 +93,10 @@ class BatchQueue:
 
     def _evaluate_due(self) -> None:
         while self._queued and ((work := self._queued[0].work) is None or work.done()):
-            self._evaluate_oldest()
+            try:
+                self._evaluate_oldest()
+            except Exception:  # no thread may be left to wake the batches behind this one
+                log.exception("A batch of events could not be analyzed.")
 
     def _evaluate_oldest(self) -> None:
         position, size, batch, work = self._queued.popleft()
