@@ -79,6 +79,7 @@ class Analysis:
             home.logs, build_sink_plan(config), alert_metadata, clock, unwritten_path=home.unwritten_alerts
         )
         status_table.add_change_listener(lambda _, status: self.outputs.forget_agent(status.id))
+        status_table.on_deleted = self.outputs.forget_agent
         self._rule_orders = ActiveResponseTrigger(config, listeners.on_response, clock)
         self.pipeline = EventPipeline(
             self.ruleset_reloader.analyzer,

@@ -39,6 +39,8 @@ class StatusTable:
         self._clock = clock
         self._statuses: dict[str, AgentStatus] = {}
         self._listeners: list[Listener] = []
+        self.on_deleted: Callable[[str], None] = lambda agent_id: None
+        """Gets the id of each agent whose status is deleted, which the change listeners do not see."""
         self._active_sessions: dict[str, str] = {}
         """Maps the id of each agent that is active on this node to its session id.
 
@@ -246,6 +248,7 @@ class StatusTable:
         self.unpublished.discard(agent_id)
         self.outdated.discard(agent_id)
         self.last_seen.stop_tracking_agent(agent_id)
+        self.on_deleted(agent_id)
 
     def _now(self) -> Moment:
         return Moment(self._clock.monotonic(), self._clock.now().timestamp())
