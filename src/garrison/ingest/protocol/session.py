@@ -60,7 +60,7 @@ MAX_UNIDENTIFIED_BYTES: Final = 32 * 1024
 MAX_WAITING_BYTES: Final = 512 * 1024
 """Maximum size of an agent's data that is buffered while its admission waits for other nodes."""
 
-OTHER_NODE_OR_PROCESS: Final = "another node or process of this cluster"
+OTHER_NODE: Final = "another node of this cluster"
 
 
 class _Waiting(Enum):
@@ -316,7 +316,7 @@ class ChannelSession:
         return self._buffer_envelopes(envelopes)
 
     def on_bind_result(
-        self, is_accepted: bool, now: float, received_at: float, other_source: str = OTHER_NODE_OR_PROCESS
+        self, is_accepted: bool, now: float, received_at: float, other_source: str = OTHER_NODE
     ) -> list[Effect]:
         """Continue the handshake after the node has tried to register this connection as the agent's only connection.
 
@@ -343,7 +343,7 @@ class ChannelSession:
         greeting = self.messages.build_hello_response(self.agent)
         self._waiting = _Waiting.NOTHING
         if not is_admitted:
-            return self._refuse_duplicate_connection(self.agent, OTHER_NODE_OR_PROCESS)
+            return self._refuse_duplicate_connection(self.agent, OTHER_NODE)
         self.is_greeted = True
         return [greeting, *self._process_backlog_batch(now, received_at)]
 
