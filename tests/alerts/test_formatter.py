@@ -23,6 +23,7 @@ def test_a_changed_agent_ip_appears_in_the_next_batch() -> None:
     batch = to_batch(verdict(event(agent_id=b"001", location=b"(web01) any->x")))
     assert b'"agent":{"id":"001","name":"gate"}' in formatter.format_batch(batch, 0).files[ALERTS_JSON]
     known["001"] = "10.0.0.9"
+    formatter.forget_agent("001")
     assert b'"ip":"10.0.0.9"' in formatter.format_batch(batch, 0).files[ALERTS_JSON]
 
 

@@ -347,9 +347,11 @@ def test_a_hanging_disk_neither_blocks_shutdown_nor_loses_alerts(
     monkeypatch.setattr(buffer_store, "SHUTDOWN_TIMEOUT_S", 0.05)
     unwritten, hangs = tmp_path / "unwritten", threading.Event()
     hangs.set()
+    writers: set[threading.Thread] = set()
 
     class HangingDisk(FragileDisk):
         def write(self, descriptor: int, data: memoryview) -> int:
+            writers.add(threading.current_thread())
             hangs.wait()
             return super().write(descriptor, data)
 
@@ -370,6 +372,8 @@ def test_a_hanging_disk_neither_blocks_shutdown_nor_loses_alerts(
         hangs.set()  # the hanging write returns while the process ends
 
     asyncio.run(run([b"0", b"1", b"2"], is_hanging=True))
+    for thread in writers:  # the next start is that of a new process
+        thread.join(60)
     asyncio.run(run([b"3"], is_hanging=False))
     lines = (tmp_path / "alerts/alerts.json").read_bytes().splitlines()
     assert [json.loads(line)["full_log"] for line in lines] == ["0", "1", "2", "3"]

@@ -85,4 +85,4 @@ def test_a_retired_option_changes_nothing_and_its_warning_names_the_remedy() -> 
     faults = Diagnostics("f")
     assert override_options(DEFAULTS, "garrison.acceptors=6", faults) == DEFAULTS
     (warning,) = faults.all
-    assert warning.is_warning and "LimitNOFILE" in str(warning)
+    assert warning.is_warning and "garrison.max_agents" in str(warning)

@@ -76,7 +76,7 @@ class AlertFiles:
                 (layer, arrival.id if arrival else b"") for layer in (verdict, *verdict.further)
             ]
             self._history += [arrival] if arrival else []
-        return Records({}, [], [], [], [], [], 0)
+        return Records({}, [], [], [], [], 0)
 
     def set_analyzed_event_count(self, count: int) -> None:
         self._analyzed = count

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from garrison.cluster.status.losses import RecentLosses
 from garrison.config.model import EpsLimit, InternalOptions
 from garrison.config.parse import parse_manager_config
@@ -129,3 +131,21 @@ def test_syslog_above_the_rate_limit_is_delayed_on_tcp_and_dropped_and_counted_o
         await serving
 
     asyncio.run(play())
+
+
+def test_events_of_short_connections_are_charged_to_their_agent(tmp_path: Path) -> None:
+    async def play() -> None:
+        options = InternalOptions(garrison_admit_per_s=0, garrison_agent_eps=1000)
+        async with running(Node(tmp_path, options)) as node:
+            web = await StockAgent(WEB).connect(node.port)
+            await web.hello()
+            for count in range(1, 11):
+                web.send(b"1:log:line")
+                await until(lambda count=count: node.count == count)
+            web.close()
+            await until(lambda: node.lost)
+            budgets = node.server.driver.intake.budgets
+            wait_s = budgets.seconds_until_within_budget(WEB.id, node.clock.monotonic())
+            assert wait_s == pytest.approx(10 / 1000 - BURST_S)
+
+    scene(play())

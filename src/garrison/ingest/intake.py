@@ -402,6 +402,8 @@ class EventIntake:
 
     def remove_peer(self, peer: Peer) -> None:
         """Remove a closed connection from the intake state."""
+        if peer.session.closed:
+            self._charge_budget(peer, self._host.now())  # else each new connection would bring a free share
         self.paused.discard(peer)
         self._senders.discard(peer)
         self._scheduler.remove_peer(peer)
