@@ -43,6 +43,8 @@ _Trace = list[
 """The decoders and the rules that each layer tried; see `garrison.analysis.trace`."""
 _Reports = list[tuple[Arrival, list[Fact], int | None]]
 """Events with their facts, or with the position of their batch if the master must evaluate them."""
+_Matches = list[tuple[list[tuple[int, int]], bool]]
+"""The rules of each verdict on an event, by id and level, and True if it raises an alert."""
 _Question = tuple[Any, ...]
 """The members of `garrison.correlation.messages.Question`."""
 
@@ -340,14 +342,6 @@ class Analyzer:
         """Decode a batch, and judge the events that need no memory. Any thread may call this, also several at once."""
 
     def analyze_batch(self, arrivals: Arrivals) -> Verdicts: ...
-    def replay(
-        self, decoded: Decoded, access: Literal["open", "refused", "counted"], decisions: Memory
-    ) -> tuple[Verdict, list[Fact]] | None:
-        """Return the verdict and the facts of a past event; None if it needs the memory and that is refused.
-
-        The memory `decisions` decides `ignore` and `if_fts`.
-        """
-
     def count_fact(self, fact: Fact, token: int = 0, scope: str | None = None) -> Verdict | None:
         """Count a fact in a scope, and return the verdict of a shared rule if one fires."""
 
@@ -359,6 +353,41 @@ class Analyzer:
 
     def count_earlier_events(self, rule_number: int, event: Event) -> int:
         """Return the events that a composite rule counts for the event that was evaluated last."""
+
+@final
+class Detector:
+    """See `garrison.history.rehearsal.detector.Detector`. The memory `decisions` decides `ignore` and `if_fts`."""
+
+    def __new__(cls, sender: Analyzer, decisions: Memory, counting: Analyzer) -> Detector: ...
+    def detect(self, decoded: Decoded) -> list[Verdict]:
+        """Return the verdict of the rule tree, followed by the further verdicts on the event."""
+
+@final
+class Tally:
+    """Counts past events from `since` on, by their day and their matches with two rulesets.
+
+    The first `max_samples` events of each count may become samples, if their matches differ or have a watched rule.
+    Set `decodes_once` only if both rulesets have the same decoders.
+    """
+
+    def __new__(
+        cls, since: float, max_samples: int, watched_ids: set[int], *, decodes_once: bool
+    ) -> Tally: ...
+    def replay(
+        self,
+        detectors: Sequence[Detector],
+        arrivals: Sequence[Arrival],
+        prepared: dict[int, list[Decoded | None]],
+        access: Literal["open", "refused", "counted"],
+        on_sample: Callable[[int, _Matches, _Matches, list[Verdict]], None],
+    ) -> list[int]:
+        """Count a batch without the GIL. Return the places of the events that need the memory, if that is refused.
+
+        `prepared` has the events that Python has decoded for each detector, by their place. None skips one.
+        `on_sample` gets an event's place, its matches and the second detector's verdicts, before the next event counts.
+        """
+
+    def list_counts(self) -> list[tuple[tuple[int, _Matches, _Matches], int]]: ...
 
 @final
 class SignalPlan:

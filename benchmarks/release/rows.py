@@ -263,18 +263,25 @@ async def fill_history(node: MeasuredNode, seconds: float) -> None:
 
 
 async def measure_rehearsal(setup: Setup) -> AsyncIterator[Line]:
-    """Yield the CPU time of a rehearsal over `fleet`. Raises `Refused` if a replay of all events gives another result."""
+    """Yield the CPU time of a rehearsal over `fleet`: with a replay of all events, and as usual.
+
+    Raises `Refused` if the two give different results.
+    """
     async with AsyncExitStack() as stack:
         stream = setup.get_stream("fleet")
         nodes = [await stack.enter_async_context(run_node(build, stream)) for build in setup.builds]
         await asyncio.gather(*(fill_history(node, REHEARSED_S * setup.scale) for node in nodes))
-        (old_s, old), (new_s, new) = await asyncio.gather(*map(time_rehearsal, nodes))
-        delete_stamp(nodes[1].local.home / "logs")
-        _, whole = await time_rehearsal(nodes[1])
-    if whole["result"] != new["result"] or not new["result"]["rules"]:
-        raise Refused("a replay of all events gives another result")
-    label = f"rehearsal of an sshd rule, {new['events']:,} events, CPU µs for each"
-    yield Line(label, old_s / old["events"] * 1e6, new_s / new["events"] * 1e6, 0.3, note="same result")
+        usual = await asyncio.gather(*map(time_rehearsal, nodes))
+        for node in nodes:
+            delete_stamp(node.local.home / "logs")
+        whole = await asyncio.gather(*map(time_rehearsal, nodes))
+    for (_, usual_job), (_, whole_job) in zip(usual, whole, strict=True):
+        if whole_job["result"] != usual_job["result"] or not usual_job["result"]["rules"]:
+            raise Refused("a replay of all events gives another result")
+    whole_us, usual_us = ([cpu_s / job["events"] * 1e6 for cpu_s, job in jobs] for jobs in (whole, usual))
+    label = f"rehearsal that replays all {whole[1][1]['events']:,} events, CPU µs for each"
+    yield Line(label, whole_us[0], whole_us[1], 0.3)
+    yield Line("  the same sshd rule with stored verdicts", usual_us[0], usual_us[1], note="same result")
 
 
 async def measure_agent(setup: Setup) -> AsyncIterator[Line]:

@@ -6,6 +6,7 @@ import pytest
 
 from garrison.alerts.response import ActiveResponseSelector
 from garrison.analysis.event import Arrival
+from garrison.analysis.native import Arrivals, Session
 from garrison.analysis.run import Analyzer
 from garrison.pipeline.ruleset_audit import describe_missing_alerts
 from garrison.wire.audit_event import AUDIT_NAME, AUDIT_QUEUE, encode_audit_event
@@ -54,8 +55,10 @@ def test_the_facts_of_a_restricted_node_raise_no_audit_alert(agent_id: bytes, ra
     program = starter_program()
     worker, master = (Analyzer(program, host_name=b"m", shares=True) for _ in range(2))
     text = encode_audit_event("login", "failure", "ana", "203.0.113.9", {})
-    decoded = worker.decode(Arrival(AUDIT_QUEUE, AUDIT_NAME, text, AT))
-    facts = [fact for _ in range(10) for fact in worker.core.replay(decoded, "open", worker.state.memory)[1]]
+    session = Session(worker.core, "m", 0)
+    session.evaluate(0, Arrivals([Arrival(AUDIT_QUEUE, AUDIT_NAME, text, AT)] * 10))
+    _, reports = session.resume(is_patient=False)  # without the stored memory
+    facts = [fact for _, own_facts, _ in reports for fact in own_facts]
     for fact in facts:
         fact.event.agent_id = agent_id  # the master takes only facts about the node's own agents
     assert len(facts) == 10

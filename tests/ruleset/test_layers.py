@@ -87,7 +87,7 @@ def judge(program: Program, logs: Iterable[str]) -> list[Verdict]:
     for number, log in enumerate(logs):
         decoded = analyzer.decode(Arrival("1", LOCATION, log.encode(), AT + number / 10))
         assert decoded is not None
-        verdicts += detector.detect(decoded, "open") or []
+        verdicts += detector.core.detect(decoded)
     return verdicts
 
 

@@ -17,6 +17,7 @@ pub mod batch;
 pub mod draft;
 pub mod gate;
 mod layers;
+pub mod tally;
 pub mod trace;
 mod walk;
 

@@ -1,4 +1,4 @@
-//! Rulesets and analyzers: single events for the log test and for rehearsals, and batches for a node.
+//! Rulesets and analyzers: single events for the log test, and batches for a node.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -16,7 +16,6 @@ use super::values::{
     write_verdict,
 };
 use crate::analyzer::batch::{Batch, Input};
-use crate::analyzer::gate::{Access, Progress, ReplayGate};
 use crate::analyzer::trace::{LayerTrace, Refusal, RuleTry, Trace};
 use crate::analyzer::{self, Judged, Options};
 use crate::decoders;
@@ -232,26 +231,6 @@ impl Analyzer {
             })
         })?;
         Ok(Verdicts { outcomes, failures })
-    }
-
-    fn replay<'py>(
-        &self,
-        py: Python<'py>,
-        decoded: &Decoded,
-        access: &str,
-        decisions: &Memory,
-    ) -> PyResult<Option<(Object<'py>, Vec<Object<'py>>)>> {
-        let access = match access {
-            "open" => Access::Open,
-            "counted" => Access::Counted,
-            _ => Access::Refused,
-        };
-        let judged = self.with(|analyzer, memory| {
-            let mut other = (!Arc::ptr_eq(&self.memory, &decisions.0)).then(|| lock(&decisions.0));
-            let mut gate = ReplayGate { access, decisions: other.as_deref_mut() };
-            analyzer.evaluate(memory, &mut decoded.0.clone(), &mut gate, Progress::default()).ok()
-        })?;
-        write_judged(py, judged)
     }
 
     #[pyo3(signature = (fact, token = 0, scope = None))]

@@ -10,6 +10,7 @@ mod memory;
 mod patterns;
 mod reader;
 mod records;
+mod rehearsal;
 mod session;
 mod sigma;
 mod signals;
@@ -66,6 +67,8 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<memory::Memory>()?;
     module.add_class::<reader::Reader>()?;
     module.add_class::<records::RecordWriter>()?;
+    module.add_class::<rehearsal::Detector>()?;
+    module.add_class::<rehearsal::Tally>()?;
     module.add_class::<session::Session>()?;
     module.add_class::<session::Loader>()?;
     module.add_function(wrap_pyfunction!(release_free_memory, module)?)?;

@@ -46,6 +46,12 @@ def load_into_core(program: Program) -> Ruleset:
     return program.loaded
 
 
+def has_same_decoding(one: Program, other: Program) -> bool:
+    """Return True if the first layers of both programs decode each event alike, and number their decoders alike."""
+    tables = (_TableWriter(program).build_decoding_tables() for program in (one, other))
+    return len({msgspec.msgpack.encode(table, enc_hook=_encode_pattern) for table in tables}) == 1
+
+
 def list_decoders(program: Program) -> list[DecoderNode]:
     """Return each decoder once, at the position that is its number in the core."""
     roots = program.list_root_decoders()
@@ -77,7 +83,7 @@ class _TableWriter:
     def build_tables(self) -> Row:
         program, starter = self._program, self._program.starter
         return {
-            "decoders": [self._build_decoder(node) for node in self._decoders],
+            **self.build_decoding_tables(),
             "decoder_numbers": self._decoder_names,
             "rules": [self._build_rule(rule) for rule in program.rules],
             "nodes": [
@@ -85,7 +91,6 @@ class _TableWriter:
                 for node in self._nodes
             ],
             "lists": [cdb_list.build_table() for cdb_list in self._lists],
-            "forest": self._build_forest(program.decoders),
             "roots": self._number_nodes(program.roots),
             "starter": starter
             and {
@@ -96,8 +101,14 @@ class _TableWriter:
                 "is_base": starter.is_base,
             },
             "sigma": build_sigma_table(program.sigma),
-            "reads_more_headers": program.reads_more_headers,
             "log_alert_level": program.log_alert_level,
+        }
+
+    def build_decoding_tables(self) -> Row:
+        return {
+            "decoders": [self._build_decoder(node) for node in self._decoders],
+            "forest": self._build_forest(self._program.decoders),
+            "reads_more_headers": self._program.reads_more_headers,
         }
 
     def _number_nodes(self, nodes: list[RuleNode]) -> list[int]:

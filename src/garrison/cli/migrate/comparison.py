@@ -175,8 +175,7 @@ class VerdictComparison:
             return None
         if decoded is None:
             return None
-        verdicts = self._detector.detect(decoded, "open")
-        assert verdicts is not None
+        verdicts = self._detector.core.detect(decoded)
         for verdict in verdicts[1:]:
             if verdict.rule is not None and not verdict.layer and self._detector.is_shared(verdict.rule.id):
                 verdicts[0] = (

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Literal, NamedTuple
 
-from garrison.analysis.event import FROM_NETWORK, LOCAL_AGENT, OTLP_LOCATION, Arrival, Event, Verdict
-from garrison.analysis.native import Decoded
+from garrison.analysis import native
+from garrison.analysis.event import FROM_NETWORK, LOCAL_AGENT, OTLP_LOCATION, Arrival, Event
 from garrison.analysis.program import Rule, find_shared_rules
 from garrison.analysis.run import Analyzer
 
@@ -59,31 +59,16 @@ def find_owners(arrival: Arrival, node: str, own_agents: Collection[bytes] | Non
 
 
 class Detector:
-    """Gives all verdicts on an event, with the analyzer of each of its `Owners`.
+    """Its `core` gives all verdicts on an event, with the analyzer of each of its `Owners`.
 
     A `sender` that does not share evaluates all rules in one step, as a node with `garrison.shared_detection=0` does.
     """
 
     def __init__(self, sender: Analyzer, decisions: Analyzer, facts: Analyzer) -> None:
         self.analyzer = sender
-        self._decisions = decisions.state.memory
+        self.core = native.Detector(sender.core, decisions.state.memory, facts.core)
         self._counting = facts
         self._shared_ids = find_shared_rules(facts.program).keys() if facts.shares else ()
-
-    def detect(self, decoded: Decoded, access: MemoryAccess) -> list[Verdict] | None:
-        """Return the verdict of the rule tree, followed by the further verdicts on the event.
-
-        Return None if the event needs the memory and the access is refused. The memory is unchanged then.
-        """
-        if not self.analyzer.shares:
-            verdict = self.analyzer.core.analyze(decoded)[0]
-            return None if verdict is None else [verdict, *verdict.further]
-        judged = self.analyzer.core.replay(decoded, access, self._decisions)
-        if judged is None or (judged[1] and access == "refused"):
-            return None
-        verdict, facts = judged
-        added = map(self._counting.core.count_fact, facts if access == "open" else ())
-        return [verdict, *verdict.further, *filter(None, added)]
 
     def is_shared(self, rule_id: int) -> bool:
         """Return True if the rule's verdict stands beside the event's own one."""

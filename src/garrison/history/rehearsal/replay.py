@@ -5,7 +5,7 @@
                         └─▶ changed rules, own memory ─┘
 
 Both sides detect as running nodes do (see `detector`). They take the time from the events, so composite rules count as
-they did then.
+they did then. The core runs and counts the events, and passes on only the verdicts that may become samples.
 """
 
 from __future__ import annotations
@@ -17,13 +17,15 @@ from typing import NamedTuple
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import STARTER, Arrival, RuleInfo, Verdict
 from garrison.analysis.explain import explain_outcome_for_rule
+from garrison.analysis.modules.dispatch import DECODERS as MODULES
+from garrison.analysis.native import Tally
 from garrison.analysis.parsed_files import ParsedFiles
 from garrison.analysis.program import Program, Rule, map_rule_parents
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, is_set_member
+from garrison.analysis.tables import has_same_decoding
 from garrison.analysis.trace import Trace, TracingAnalyzer
 from garrison.core.log import printable
-from garrison.core.times import DAY_S
 from garrison.history.rehearsal.changes import (
     ChangeSample,
     ComparedRule,
@@ -80,7 +82,6 @@ class RulesetReplay:
         self._detectors: dict[Owners, list[Detector]] = {}
         self.add_owner(CLUSTER, host_name, memory_bytes)
         self._tracer = TracingAnalyzer(new, host_name=host_name)
-        self._since = since
         self._rules = _compare_old_and_new_rules(
             _collect_rule_definitions(old, current), _collect_rule_definitions(new, changed)
         )
@@ -89,8 +90,10 @@ class RulesetReplay:
         self._watched = _map_rules_to_near_miss_edited_rules(
             new, [rule.info.id for rule in new.rules if self._rules[rule.info.id].is_edited]
         )
-        self._outcomes: Counter[tuple[int, _Outcome, _Outcome]] = Counter()
-        """Event counts, keyed by day and by the outcome under each ruleset."""
+        watched_ids = {rule for rule, edited in self._watched.items() if edited}
+        self._tally = Tally(since, MAX_SAMPLES, watched_ids, decodes_once=has_same_decoding(old, new))
+        self._unaffected = Counter[tuple[StoredVerdict, int]]()
+        """The events without a replay, by their stored verdict and their day."""
         self._samples: dict[tuple[int, SampleKind], list[ChangeSample]] = defaultdict(list)
         self._sample_characters = 0
         has_same_base = (old.starter and old.starter.is_base) == (new.starter and new.starter.is_base)
@@ -178,9 +181,7 @@ class RulesetReplay:
 
     def count_unaffected(self, stored: StoredVerdict, day: int, count: int) -> None:
         """Count events of the period by their stored verdict, which `is_unaffected` has accepted."""
-        outcomes = self._stored_outcomes[stored]
-        assert outcomes is not None
-        self._outcomes[day, *outcomes] += count
+        self._unaffected[stored, day] += count
 
     def _find_unchanged_outcomes(self, stored: StoredVerdict) -> tuple[_Outcome, _Outcome] | None:
         if not self.may_use_stored_verdicts or (stored.rule_id and self._watched.get(stored.rule_id)):
@@ -188,8 +189,8 @@ class RulesetReplay:
         self._stored_check = self._stored_check or StoredVerdictCheck(*self._programs)
         rules = self._stored_check.find_unchanged_rules(stored)
         if not rules:
-            return None if rules is None else ((), ())
-        old, new = (((rule, rule.level > 0 and rule.is_logged),) for rule in rules)
+            return None if rules is None else ([], [])
+        old, new = ([([(rule.id, rule.level)], rule.level > 0 and rule.is_logged)] for rule in rules)
         return old, new
 
     def _get_detectors(self, owners: Owners) -> list[Detector]:
@@ -199,35 +200,33 @@ class RulesetReplay:
 
     def _analyze(self, arrivals: Sequence[Arrival], owners: Owners, access: MemoryAccess) -> list[Arrival]:
         """Count the outcomes of the events, and return those that were left out because they need the memory."""
-        old, new = self._get_detectors(owners)
-        left_out = []
-        for arrival in arrivals:
-            if access == "refused" and arrival.queue in REMEMBERING_QUEUES:
-                left_out.append(arrival)
-                continue
-            decoded_before, decoded = old.analyzer.decode(arrival), new.analyzer.decode(arrival)
-            before = None if decoded_before is None else old.detect(decoded_before, access)
-            after = None if before is None or decoded is None else new.detect(decoded, access)
-            if before is None or after is None:
-                # Only the decoders of modules refuse messages. Such a message is no event for any ruleset.
-                if decoded_before is not None or arrival.queue in REMEMBERING_QUEUES:
-                    left_out.append(arrival)
-            elif arrival.at >= self._since:
-                key = int(arrival.at // DAY_S), _to_outcome(before), _to_outcome(after)
-                count = self._outcomes[key] = self._outcomes[key] + 1
-                if count <= MAX_SAMPLES:
-                    self._record_sample_of_changed_alert(arrival, key[1], after, new)
-        return left_out
+        detectors = self._get_detectors(owners)
+        modules = {place: arrival for place, arrival in enumerate(arrivals) if arrival.queue in MODULES}
+        refused = {
+            place
+            for place, arrival in modules.items()
+            if access == "refused" and arrival.queue in REMEMBERING_QUEUES
+        }
+        prepared = {
+            place: [None if place in refused else detector.analyzer.decode(arrival) for detector in detectors]
+            for place, arrival in modules.items()
+        }
+
+        def record_sample(place: int, old: _Outcome, new: _Outcome, verdicts: list[Verdict]) -> None:
+            self._record_sample_of_changed_alert(arrivals[place], old, new, verdicts, detectors[1])
+
+        cores = [detector.core for detector in detectors]
+        left_out = self._tally.replay(cores, arrivals, prepared, access, record_sample)
+        return [arrivals[place] for place in sorted(refused.union(left_out))]
 
     def _record_sample_of_changed_alert(
-        self, arrival: Arrival, old: _Outcome, verdicts: list[Verdict], detector: Detector
+        self, arrival: Arrival, old: _Outcome, new: _Outcome, verdicts: list[Verdict], detector: Detector
     ) -> None:
         """Store the event as a sample for each affected rule. `verdicts` are those of the changed ruleset.
 
         Call this method directly after analyzing the event, because the sample's explanation uses the analyzer's
         current correlation state.
         """
-        new = _to_outcome(verdicts)
         sample_keys = _find_rules_with_changed_alerts(old, new)
         near = {
             rule: verdict
@@ -243,7 +242,7 @@ class RulesetReplay:
         event, traces = to_sample_event(arrival), dict[Verdict, Trace]()
         for rule, kind in sample_keys:
             if rule in self._sigma_ids:
-                lines = _describe_sigma_matches(new)
+                lines = _describe_sigma_matches(verdicts)
             else:
                 added = verdicts[0].find_further(STARTER) if rule in self._starter_ids else None
                 nearest = near.get(rule, added or verdicts[0])
@@ -264,14 +263,24 @@ class RulesetReplay:
             self._samples[rule, kind].append(sample)
             self._sample_characters += len(event.log) + sum(map(len, reasons))
 
+    def _list_counts(self) -> list[tuple[tuple[int, _Outcome, _Outcome], int]]:
+        """Return the number of events for each day and pair of outcomes. A key may occur several times."""
+        counts = self._tally.list_counts()
+        for (stored, day), count in self._unaffected.items():
+            outcomes = self._stored_outcomes[stored]
+            assert outcomes is not None
+            counts.append(((day, *outcomes), count))
+        return counts
+
     def build_report(self) -> NodeChanges:
         """Return the counts of all rules that raised an alert or were edited."""
         before: dict[int, Counter[int]] = defaultdict(Counter)
         after: dict[int, Counter[int]] = defaultdict(Counter)
         differences, matches = Counter[tuple[int, SampleKind]](), Counter[int]()
-        for (day, old, new), count in self._outcomes.items():
+        counts = self._list_counts()
+        for (day, old, new), count in counts:
             for days, outcome in ((before, old), (after, new)):
-                for rule in _matched_rule_ids(tuple(entry for entry in outcome if entry[1])):
+                for rule in _matched_rule_ids([entry for entry in outcome if entry[1]]):
                     days[rule][day] += count
             differences.update(dict.fromkeys(_find_rules_with_changed_alerts(old, new), count))
             matches.update(dict.fromkeys(_matched_rule_ids(new), count))
@@ -279,12 +288,8 @@ class RulesetReplay:
         for (rule, _), rule_samples in self._samples.items():
             samples[rule] += rule_samples
         return NodeChanges(
-            alerts_before=sum(
-                count * is_alert for (_, old, _), count in self._outcomes.items() for _, is_alert in old
-            ),
-            alerts_after=sum(
-                count * is_alert for (_, _, new), count in self._outcomes.items() for _, is_alert in new
-            ),
+            alerts_before=sum(count * is_alert for (_, old, _), count in counts for _, is_alert in old),
+            alerts_after=sum(count * is_alert for (_, _, new), count in counts for _, is_alert in new),
             rules=tuple(
                 NodeRuleCounts(
                     rule=rule,
@@ -321,15 +326,8 @@ def find_ineffective_change_warnings(
         yield "The files do not differ from the present ruleset."
 
 
-_Outcome = tuple[tuple[RuleInfo, bool], ...]
-"""The rules of all verdicts on one event, each with True if it raises an alert."""
-
-
-def _to_outcome(verdicts: list[Verdict]) -> _Outcome:
-    if len(verdicts) == 1:  # the usual case, which needs no loop
-        verdict = verdicts[0]
-        return () if verdict.rule is None else ((verdict.rule, verdict.is_alert),)
-    return tuple((verdict.rule, verdict.is_alert) for verdict in verdicts if verdict.rule is not None)
+_Outcome = list[tuple[list[tuple[int, int]], bool]]
+"""The rules of each verdict on one event, by id and level, and True if it raises an alert. Only Sigma has several."""
 
 
 def _pick_explaining_verdict(
@@ -343,8 +341,8 @@ def _pick_explaining_verdict(
     return shared[0] if shared and detector.is_shared(rule_id) else nearest
 
 
-def _describe_sigma_matches(outcome: _Outcome) -> list[str]:
-    matches = [match for rule, _ in outcome for match in rule.matches]
+def _describe_sigma_matches(verdicts: list[Verdict]) -> list[str]:
+    matches = [match for verdict in verdicts if verdict.rule for match in verdict.rule.matches]
     lines = [
         f"Sigma rule {sigma_match.id} (level {sigma_match.level}) matches: {sigma_match.title}   {sigma_match.uuid}"
         for sigma_match in matches
@@ -352,21 +350,12 @@ def _describe_sigma_matches(outcome: _Outcome) -> list[str]:
     return lines or ["No Sigma rule matches."]
 
 
-def _levels_by_rule_id(rule: RuleInfo) -> dict[int, int]:
-    return {match.id: match.level for match in rule.matches} or {rule.id: rule.level}
-
-
 def _matched_rule_ids(outcome: _Outcome) -> tuple[int, ...]:
-    return tuple(number for rule, _ in outcome for number in _levels_by_rule_id(rule))
+    return tuple(number for rules, _ in outcome for number, _ in rules)
 
 
 def _alert_levels_by_rule_id(outcome: _Outcome) -> dict[int, int]:
-    return {
-        number: level
-        for rule, is_alert in outcome
-        if is_alert
-        for number, level in _levels_by_rule_id(rule).items()
-    }
+    return {number: level for rules, is_alert in outcome if is_alert for number, level in rules}
 
 
 def _find_rules_with_changed_alerts(
