@@ -1,7 +1,7 @@
 //! Holds more sockets than the process's limit of open files allows.
 //!
 //! That limit counts for one table of descriptors. So each further table belongs to a thread, which makes the system
-//! calls for its sockets. The caller waits for each call, so nothing here runs at the same time as the caller.
+//! calls for its sockets. It makes them in their order, and the caller waits for each one that has a result.
 //!
 //! ```text
 //! Python ── the socket, over a Unix socket ──▶ the table's thread ──▶ the epoll set of all agents, under a negative token
@@ -79,8 +79,8 @@ impl Sockets {
         sockets::count_unacknowledged(self.get(token)?.as_raw_fd())
     }
 
-    pub fn close(&mut self, token: Descriptor) -> io::Result<()> {
-        self.streams.remove(&token).map(drop).ok_or(ErrorKind::NotConnected.into())
+    pub fn close(&mut self, token: Descriptor) {
+        self.streams.remove(&token);
     }
 
     fn get(&self, token: Descriptor) -> io::Result<&TcpStream> {
@@ -105,10 +105,15 @@ impl Table {
         started.recv().map_err(io::Error::other)?.map(|()| Self(jobs))
     }
 
+    /// Do `work` in the table's thread before all later work, and do not wait for it.
+    pub fn post(&self, work: impl FnOnce(&mut Sockets) + Send + 'static) {
+        _ = self.0.send(Box::new(work));
+    }
+
     /// Return the result of `work` in the table's thread.
     pub fn run<T: Send + 'static>(&self, work: impl FnOnce(&mut Sockets) -> T + Send + 'static) -> T {
         let (reply, result) = sync_channel(1);
-        _ = self.0.send(Box::new(move |sockets| _ = reply.send(work(sockets))));
+        self.post(move |sockets| _ = reply.send(work(sockets)));
         result.recv().expect("the thread lives as long as its table")
     }
 }

@@ -24,6 +24,13 @@ impl Reader {
     ) -> io::Result<T> {
         find_table(token).and_then(|number| self.0.tables.get(number)).ok_or(ErrorKind::NotConnected)?.run(work)
     }
+
+    /// Do `work` in the table that holds a socket, if one does. It fails only on a reset, which the next read reports.
+    fn post_to_table(&self, token: Descriptor, work: impl FnOnce(&mut Sockets) + Send + 'static) {
+        if let Some(table) = find_table(token).and_then(|number| self.0.tables.get(number)) {
+            table.post(work);
+        }
+    }
 }
 
 #[pymethods]
@@ -38,9 +45,9 @@ impl Reader {
         if descriptor < 0 { self.run_in_table(descriptor, move |table| table.watch(descriptor, true)) } else { Ok(()) }
     }
 
-    fn remove(&mut self, descriptor: Descriptor) -> io::Result<()> {
+    fn remove(&mut self, descriptor: Descriptor) {
         self.0.channels.remove(&descriptor);
-        if descriptor < 0 { self.run_in_table(descriptor, move |table| table.watch(descriptor, false)) } else { Ok(()) }
+        self.post_to_table(descriptor, move |table| _ = table.watch(descriptor, false));
     }
 
     fn read<'py>(
@@ -92,19 +99,18 @@ impl Reader {
     }
 
     fn half_close(&self, token: Descriptor) {
-        // A connection that its peer has reset fails here, and the next read reports that.
-        _ = self.run_in_table(token, move |table| table.half_close(token));
+        self.post_to_table(token, move |table| _ = table.half_close(token));
     }
 
-    fn limit_unsent(&self, token: Descriptor, max_bytes: i32) -> io::Result<()> {
-        self.run_in_table(token, move |table| table.limit_unsent(token, max_bytes))
+    fn limit_unsent(&self, token: Descriptor, max_bytes: i32) {
+        self.post_to_table(token, move |table| _ = table.limit_unsent(token, max_bytes));
     }
 
     fn count_unacknowledged(&self, token: Descriptor) -> io::Result<i32> {
         self.run_in_table(token, move |table| table.count_unacknowledged(token))
     }
 
-    fn close_socket(&self, token: Descriptor) -> io::Result<()> {
-        self.run_in_table(token, move |table| table.close(token))
+    fn close_socket(&self, token: Descriptor) {
+        self.post_to_table(token, move |table| table.close(token));
     }
 }
