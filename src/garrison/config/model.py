@@ -870,7 +870,7 @@ class InternalOptions(Options):
     )
     garrison_round_pause_ms: int = _declare_internal_option(
         "garrison.round_pause_ms",
-        4,
+        5,
         1,
         100,
         "The shortest pause between two reads of a busy node. A longer one saves CPU time, and delays alerts.",
