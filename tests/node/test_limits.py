@@ -69,7 +69,7 @@ def test_the_systemd_unit_grants_open_files_for_100000_agents() -> None:
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        (InternalOptions(), 2),
+        (InternalOptions(), 1),
         (InternalOptions(garrison_analyzers=0), 0),
         (InternalOptions(garrison_analyzers=3), 3),
         (InternalOptions(garrison_analyzers=3, garrison_shared_detection=0), 3),

@@ -98,8 +98,9 @@ impl Reader {
         let mut round = Round::default();
         self.read_frames(ready, at, &mut round);
         let channels: Vec<&SharedChannel> = round.senders.iter().map(|sender| &self.channels[sender]).collect();
-        round.arrivals =
-            open_in_threads(&channels, (round.total.count / FRAMES_PER_THREAD).min(self.max_threads), now, at);
+        // Threads cost more CPU time, so they help only a node that is behind.
+        let threads = if round.is_full() { (round.total.count / FRAMES_PER_THREAD).min(self.max_threads) } else { 1 };
+        round.arrivals = open_in_threads(&channels, threads, now, at);
         for (&sender, channel) in round.senders.iter().zip(channels) {
             let channel = lock(channel);
             round.stopped.extend(self.needs_python(&channel).then_some(sender));

@@ -937,7 +937,7 @@ class InternalOptions(Options):
         0,
         64,
         "The number of threads that decode and judge events beside the event loop; 0: none. "
-        "Unset: as many as the load needs, up to the number of cores.",
+        "Unset: as many as the load needs, up to one for each further core.",
     )
     garrison_quorum_loss_timeout_s: int = _declare_internal_option(
         "garrison.quorum_loss_timeout",

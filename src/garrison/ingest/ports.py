@@ -177,8 +177,8 @@ class AgentServerDependencies:
     node_budget: Budget = field(default_factory=Budget)
     """The node's event rate limit, `<limits><eps>`."""
 
-    max_threads: int = 0
-    """The threads that may open the messages of a large round."""
+    max_threads: int = 1
+    """The threads that may open the messages of a full round, with that of the event loop."""
 
     answer_probe: Callable[[bytes], Awaitable[bytes]] = _respond_to_probe_with_pong
     """Builds this node's response to a probe that asks for the node's name (`wire.node_probe`)."""

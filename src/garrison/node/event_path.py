@@ -223,7 +223,7 @@ class EventPath:
             journal=self.wals.agents,
             after_written=pipeline.call_when_written,
             node_budget=budget,
-            max_threads=self.plan.max_threads,
+            max_threads=self.plan.max_threads + 1,
             answer_probe=self._respond_to_probe,
         )
         options = replace(context.config.internal, garrison_max_agents=self.plan.max_agents)

@@ -50,8 +50,7 @@ def plan_node(limits: MachineLimits, options: InternalOptions) -> NodePlan:
         else by_files
     )
     max_agents = min(by_files, by_memory, wanted or by_files)
-    by_cores = limits.cores if limits.cores > 1 else 0
-    max_threads = by_cores if options.garrison_analyzers is None else options.garrison_analyzers
+    max_threads = limits.cores - 1 if options.garrison_analyzers is None else options.garrison_analyzers
     return NodePlan(
         max_agents=max_agents,
         max_threads=max_threads,

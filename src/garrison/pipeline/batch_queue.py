@@ -25,7 +25,7 @@ from garrison.analysis.native import Arrivals
 
 log = logging.getLogger(__name__)
 
-HIGH_LOAD, LOAD_PERIOD_S = 0.4, 0.5
+HIGH_LOAD, LOAD_PERIOD_S = 0.5, 0.5
 """Threads are used after a period in which the analysis took this share of a core. Below it, they only cost CPU time."""
 
 MIN_THREAD_EVENTS = 32
