@@ -1,6 +1,6 @@
 """Draws what a node costs by agents and by events, from files that `garrison bench --json` wrote.
 
-    python -m benchmarks.node_plots --folder docs/plots steady-1k.json steady-5k.json throughput.json ...
+    python -m benchmarks.node_plots --folder plots steady-1k.json steady-5k.json throughput.json ...
 
 Steady runs become `agents-cpu.svg` and `agents-memory.svg`, a point a run; throughput runs `events-cpu.svg` and
 `events-latency.svg`, a line a run. The pictures are plain SVG, the same for the same files.
@@ -155,7 +155,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """0 when the pictures are written; 2 for files that are none of `garrison bench`."""
     parser = argparse.ArgumentParser(prog="benchmarks.node_plots", description=__doc__.partition("\n")[0])
     parser.add_argument("files", nargs="+", type=Path, metavar="FILE")
-    parser.add_argument("--folder", type=Path, default=Path("docs/plots"), help="where the pictures go")
+    parser.add_argument("--folder", type=Path, default=Path("plots"), help="where the pictures go")
     wanted = parser.parse_args(arguments)
     try:
         results = [(path.stem, parse_result(path.read_text("utf-8"), str(path))) for path in wanted.files]
