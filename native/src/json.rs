@@ -154,18 +154,27 @@ pub fn find_byte_to_escape(text: &[u8]) -> Option<usize> {
     let needs_escape = |byte: u8| (byte < 0x20) | (byte == b'"') | (byte == b'\\');
     // The compiler tests a chunk without branches in one step.
     let is_plain = |chunk: &&[u8]| !chunk.iter().fold(false, |found, &byte| found | needs_escape(byte));
-    let mut start = 16 * text.chunks_exact(16).take_while(is_plain).count();
-    while let Some(&word) = text[start..].first_chunk() {
-        // A subtraction sets the high bit of each byte that was too small. The lowest such bit is exact.
-        let (word, ones) = (u64::from_le_bytes(word), u64::from_ne_bytes([1; 8]));
-        let mark_below = |word: u64, limit: u8| word.wrapping_sub(ones * u64::from(limit)) & !word & (ones << 7);
-        let mark_equal = |byte: u8| mark_below(word ^ (ones * u64::from(byte)), 1);
-        match mark_below(word, 0x20) | mark_equal(b'"') | mark_equal(b'\\') {
-            0 => start += 8,
-            marks => return Some(start + marks.trailing_zeros() as usize / 8),
+    let start = 16 * text.chunks_exact(16).take_while(is_plain).count();
+    Some(start + count_plain_bytes(&text[start..])).filter(|&position| position < text.len())
+}
+
+/// Return the number of bytes before the first quote, backslash or control byte. This is for short runs.
+#[inline(always)]
+pub fn count_plain_bytes(text: &[u8]) -> usize {
+    const EACH: u64 = u64::from_le_bytes([1; 8]);
+    // A subtraction sets the high bit of each byte that was too small. The lowest such bit is exact.
+    let mark_below = |word: u64, limit: u64| word.wrapping_sub(EACH * limit) & !word & (EACH * 0x80);
+    let mark_equal = |word: u64, byte: u8| mark_below(word ^ (EACH * u64::from(byte)), 1);
+    let mut count = 0;
+    while let Some(&chunk) = text[count..].first_chunk() {
+        let word = u64::from_le_bytes(chunk);
+        let marks = mark_below(word, 0x20) | mark_equal(word, b'"') | mark_equal(word, b'\\');
+        if marks != 0 {
+            return count + marks.trailing_zeros() as usize / 8;
         }
+        count += 8;
     }
-    Some(start + text[start..].iter().position(|&byte| needs_escape(byte))?)
+    skip_while(text, count, |byte| byte >= 0x20 && byte != b'"' && byte != b'\\')
 }
 
 /// Return the value of a `Json::Number`.

@@ -10,12 +10,13 @@ use bstr::ByteSlice;
 use bytes::Bytes;
 use regex::bytes::Regex;
 
-use super::iso_time::parse_time_us;
 use super::members::{Members, list_elements, to_text};
 use super::{Column, ColumnType, MAX_MS, Value, find_column};
 use crate::decoders::windows_values::{replace_quoted_values, unescape_value};
 use crate::event::{LOCAL_AGENT, MAX_DYNAMIC_FIELDS};
+use crate::iso_time::IsoTime;
 use crate::json::{self, Json};
+use crate::system::find_utc_offset_s;
 use crate::text::{self, detach};
 
 const WINDOWS: &str = "data.win";
@@ -114,6 +115,12 @@ fn to_sequence(id: &[u8]) -> Option<i64> {
 /// Return a whole number that fits into 32 bits, also from `"5"` or `5.0`.
 fn to_integer(number: &[u8]) -> Option<i64> {
     text::parse::<f64>(number).filter(|&value| f64::from(value as i32) == value).map(|value| value as i64)
+}
+
+/// A time without an offset is local.
+fn parse_time_us(text: &[u8]) -> Option<i64> {
+    let time = IsoTime::parse(std::str::from_utf8(text).ok()?)?;
+    Some(time.to_unix_us(|shown_s| find_utc_offset_s(shown_s - find_utc_offset_s(shown_s))))
 }
 
 fn to_texts(json: &[u8]) -> Option<Value<'_>> {

@@ -12,7 +12,6 @@
 mod alerts;
 mod events;
 pub mod index;
-mod iso_time;
 mod members;
 mod parquet;
 mod sums;

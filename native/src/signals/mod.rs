@@ -5,8 +5,6 @@
 //! Python names the members in a `Plan`, and reads the result as a list of its `Signal`.
 
 pub mod plan;
-mod scanner;
-mod times;
 mod windows;
 
 use std::borrow::Cow;
@@ -17,8 +15,9 @@ use bstr::ByteSlice;
 use indexmap::IndexMap;
 
 use self::plan::{Field, Fields, Members, Plan};
-use self::scanner::Value;
 use self::windows::WindowsValues;
+use crate::iso_time::IsoTime;
+use crate::json_scanner::Value;
 use crate::packer::Packer;
 use crate::text;
 
@@ -129,7 +128,7 @@ impl<'a> Alert<'a> {
         let agent_name = read_text(&fields.agent_name)?;
         let sender_name = read_text(&fields.sender_name)?.filter(|name| agent_id == MANAGER_ID && !name.is_empty());
         let own_address = read_text(&fields.own_address)?.filter(|_| agent_id != MANAGER_ID).and_then(parse_address);
-        let at = times::parse_timestamp(&timestamp)?;
+        let at = parse_timestamp(&timestamp)?;
         if is_state {
             return Ok(None);
         }
@@ -240,4 +239,13 @@ fn name_computer<'a>(computer: Cow<'a, str>, host_name: &str) -> Cow<'a, str> {
 
 fn cut(text: Cow<'_, str>, max_chars: usize) -> Cow<'_, str> {
     if text.len() <= max_chars { text } else { text.chars().take(max_chars).collect() }
+}
+
+/// Return the Unix time of a timestamp, or the reason why it has none. A time without an offset is in UTC.
+fn parse_timestamp(text: &str) -> Result<f64, &'static str> {
+    match IsoTime::parse(text) {
+        Some(time) if (1971..=2999).contains(&time.year) => Ok(time.to_unix_us(|_| 0) as f64 / 1e6),
+        Some(_) => Err("its timestamp is out of range"),
+        None => Err("its timestamp is no ISO time"),
+    }
 }

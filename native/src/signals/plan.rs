@@ -4,7 +4,7 @@
 
 use serde::Deserialize;
 
-use super::scanner::{Scanner, Value};
+use crate::json_scanner::{Scanner, Value};
 
 /// The members by their meaning. `SignalFields` in `garrison.incidents.grouping.signals` documents them.
 #[derive(Deserialize)]

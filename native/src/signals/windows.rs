@@ -6,8 +6,8 @@ use std::cell::OnceCell;
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 
 use super::plan::{Fields, Members};
-use super::scanner::{Scanner, Value};
 use crate::decoders::windows_values::unescape_value;
+use crate::json_scanner::{Scanner, Value};
 
 /// Deeper values do not tell the form of an alert, and stay escaped in its description.
 const MAX_DEPTH: usize = 256;

@@ -1,11 +1,12 @@
 //! Checks JSON and finds its values, without building a tree.
 //!
 //! `crate::json` forgives faults, because it reads logs. This reader is strict, because a damaged alert must be counted.
-//! It accepts only what Python's `json` accepts too: `NaN`, `Infinity`, invalid UTF-8 and half a surrogate pair.
+//! Like Python's `json`, it accepts invalid UTF-8. It also accepts `NaN`, `Infinity` and half a surrogate pair, but
+//! notes them, because RFC 8259 and DuckDB do not.
 
 use std::borrow::Cow;
 
-use crate::json::resolve_short_escape;
+use crate::json::{count_plain_bytes, resolve_short_escape};
 use crate::text::{self, has_at, parse_hex, skip_while};
 
 /// A position in a text. Each method returns None if the text is no JSON there.
@@ -14,15 +15,17 @@ pub struct Scanner<'a> {
     position: usize,
     /// The closing brackets that `skip_value` still expects.
     open: Vec<u8>,
+    /// False once the text had something that only Python accepts.
+    pub is_standard: bool,
 }
 
 /// The text of one value that a scanner has checked.
 #[derive(Clone, Copy)]
-pub struct Value<'a>(&'a [u8]);
+pub struct Value<'a>(pub &'a [u8]);
 
 impl<'a> Scanner<'a> {
     pub fn new(text: &'a [u8]) -> Self {
-        Self { text, position: 0, open: Vec::new() }
+        Self { text, position: 0, open: Vec::new(), is_standard: true }
     }
 
     /// Return the next byte that is no white space, and stay before it.
@@ -57,7 +60,8 @@ impl<'a> Scanner<'a> {
         })
     }
 
-    fn read_list(
+    /// Return the next array or object. `read_item` must read one element or member.
+    pub fn read_list(
         &mut self,
         opening: u8,
         closing: u8,
@@ -120,7 +124,9 @@ impl<'a> Scanner<'a> {
 
     fn skip_word(&mut self) -> Option<()> {
         let words = ["true", "false", "null", "NaN", "Infinity", "-Infinity"];
-        self.position += words.iter().find(|word| has_at(self.text, self.position, word))?.len();
+        let place = words.iter().position(|word| has_at(self.text, self.position, word))?;
+        self.position += words[place].len();
+        self.is_standard &= place < 3;
         Some(())
     }
 
@@ -148,33 +154,17 @@ impl<'a> Scanner<'a> {
             match &self.text[position..] {
                 [b'"', ..] => break,
                 [b'\\', letter, ..] if resolve_short_escape(*letter).is_some() => position += 2,
-                rest => position += read_code(rest).map(|_| 6)?,
+                rest => {
+                    let (code, length) = read_unicode_escape(rest)?;
+                    self.is_standard &= char::from_u32(code).is_some();
+                    position += length;
+                }
             }
             has_escapes = true;
         }
         self.position = position + 1;
         Some(has_escapes)
     }
-}
-
-/// Return the number of bytes before the first quote, backslash or control byte.
-///
-/// Most strings of an alert are short, so this tests eight bytes as one number, which also tells the position.
-#[inline(always)]
-fn count_plain_bytes(text: &[u8]) -> usize {
-    const EACH: u64 = u64::from_le_bytes([1; 8]);
-    let mark_below = |word: u64, limit: u64| word.wrapping_sub(EACH * limit) & !word & (EACH * 0x80);
-    let mark_equal = |word: u64, byte: u8| mark_below(word ^ (EACH * u64::from(byte)), 1);
-    let mut count = 0;
-    while let Some(&chunk) = text[count..].first_chunk() {
-        let word = u64::from_le_bytes(chunk);
-        let marks = mark_below(word, 0x20) | mark_equal(word, b'"') | mark_equal(word, b'\\');
-        if marks != 0 {
-            return count + marks.trailing_zeros() as usize / 8;
-        }
-        count += 8;
-    }
-    skip_while(text, count, |byte| byte >= 0x20 && byte != b'"' && byte != b'\\')
 }
 
 impl<'a> Value<'a> {
@@ -227,19 +217,22 @@ fn read_code(text: &[u8]) -> Option<u32> {
     parse_hex(text.strip_prefix(b"\\u")?.get(..4)?)
 }
 
+/// Return the character and the length of such an escape, or of a pair of them.
+fn read_unicode_escape(text: &[u8]) -> Option<(u32, usize)> {
+    Some(match (read_code(text)?, text.get(6..).and_then(read_code)) {
+        (high @ 0xD800..0xDC00, Some(low @ 0xDC00..0xE000)) => (0x10000 + ((high - 0xD800) << 10) + (low - 0xDC00), 12),
+        (code, _) => (code, 6),
+    })
+}
+
 /// Return the bytes that the inside of a checked string stands for.
-fn unescape(mut raw: &[u8]) -> Vec<u8> {
+pub fn unescape(mut raw: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(raw.len());
     while let Some(position) = memchr::memchr(b'\\', raw) {
         out.extend_from_slice(&raw[..position]);
         raw = &raw[position..];
-        let (code, length) = match (read_code(raw), raw.get(6..).and_then(read_code)) {
-            (Some(high @ 0xD800..0xDC00), Some(low @ 0xDC00..0xE000)) => {
-                (0x10000 + ((high - 0xD800) << 10) + (low - 0xDC00), 12)
-            }
-            (Some(code), _) => (code, 6),
-            (None, _) => (resolve_short_escape(raw[1]).expect("the scanner has checked it").into(), 2),
-        };
+        let read_short_escape = || (resolve_short_escape(raw[1]).expect("the scanner has checked it").into(), 2);
+        let (code, length) = read_unicode_escape(raw).unwrap_or_else(read_short_escape);
         out.extend(char::from_u32(code).unwrap_or('?').encode_utf8(&mut [0; 4]).bytes());
         raw = &raw[length..];
     }
