@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from tests.simulation.aftermath_world import AFTERMATHS, AftermathWorld
+from tests.simulation.history_node import HistoryNode
 from tests.simulation.host import NodeClasses
 from tests.simulation.many import RUNS, run_some
 from tests.simulation.world import simulate
@@ -87,7 +88,24 @@ def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write() -> No
 
 
 @pytest.mark.long
-def test_a_search_is_partial_at_a_node_that_has_lost_its_list_of_nodes_and_the_engine() -> None:
-    told: list[str] = []
-    simulate(895, say=told.append)
-    assert {"queue/known_nodes.json is cut at a line end", "fault: m1 has a disk with EROFS"} <= set(told)
+def test_a_search_is_partial_at_a_node_that_has_lost_its_list_of_nodes_and_the_engine(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    answers: list[Any] = []
+
+    async def lose_both(world: AftermathWorld) -> None:
+        await world.pause(12.0, 12.0)
+        world.switch_off("w5")
+        (world.hosts["w5"].root / "queue/known_nodes.json").write_bytes(b"")
+        world.hub.up.discard("m1")
+        world.hub.changed()
+        world.switch_on("w5")
+        await world.pause(15.0, 15.0)
+        answers.append(await world.at_node("w5", HistoryNode.search))
+        world.hub.up.add("m1")
+        world.hub.changed()
+
+    monkeypatch.setitem(AFTERMATHS, "no list", lose_both)
+    simulate(1, aftermaths=("no list",), faults=0, members=1, workers=1)
+    ((_, errors),) = answers
+    assert any("it does not know the other nodes" in error for error in errors)

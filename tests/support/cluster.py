@@ -44,6 +44,7 @@ PASSING = (
     "is not the master any more",
     "Error sending request: node",
     "it has just started, and may lack records of its copy",
+    "The identities are not known here yet",
     "has not read the security configuration from the cluster yet",
 )
 """Messages of temporary failures: members elect a leader, or a node is busy or has just started."""
