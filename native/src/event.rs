@@ -3,12 +3,13 @@
 //! `garrison.analysis.event` has the same values for Python. Source: docs/protocol/decoding.md 1, 2, 4.
 
 use std::any::Any;
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use serde::Deserialize;
 
-use crate::decoders::windows_values::unescape_field;
+use crate::decoders::windows_values::{has_escapes, unescape_field, unescape_value};
 use crate::memory::key::Topic;
 use crate::text::constant;
 
@@ -269,6 +270,12 @@ impl Event {
     /// Append a field of the analysis itself, which is exempt from MAX_DYNAMIC_FIELDS.
     pub fn add_internal(&mut self, name: &'static str, value: Bytes) {
         self.dynamic.push((constant(name).into(), value));
+    }
+
+    /// Return the value of a dynamic field, in the plain form if this is a Windows event.
+    pub fn make_plain<'a>(&self, name: &Name, value: &'a [u8]) -> Cow<'a, [u8]> {
+        let is_escaped = self.queue == queue::WINDOWS && has_escapes(&name.text, value);
+        if is_escaped { Vec::from(unescape_value(value)).into() } else { value.into() }
     }
 
     /// Return the names and values of the dynamic fields, with the plain form of a Windows event's values.

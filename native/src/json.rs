@@ -153,8 +153,12 @@ pub fn write_escaped(out: &mut Vec<u8>, mut text: &[u8]) {
 pub fn find_byte_to_escape(text: &[u8]) -> Option<usize> {
     let needs_escape = |byte: u8| (byte < 0x20) | (byte == b'"') | (byte == b'\\');
     // The compiler tests a chunk without branches in one step.
-    let is_plain = |chunk: &&[u8]| !chunk.iter().fold(false, |found, &byte| found | needs_escape(byte));
+    let is_plain = |chunk: &&[u8]| chunk.iter().fold(0, |found, &byte| found | u8::from(needs_escape(byte))) == 0;
     let start = 16 * text.chunks_exact(16).take_while(is_plain).count();
+    // Most texts have none, and their last chunk shows it.
+    if text.len() - start < 16 && text.last_chunk::<16>().is_some_and(|last| is_plain(&&last[..])) {
+        return None;
+    }
     Some(start + count_plain_bytes(&text[start..])).filter(|&position| position < text.len())
 }
 

@@ -31,6 +31,11 @@ pub fn detach(text: &[u8]) -> Bytes {
     Bytes::copy_from_slice(text)
 }
 
+/// Return the capacity for a buffer of a batch. The allocator keeps pages for each size, so only few sizes are used.
+pub fn round_capacity(length: usize) -> usize {
+    if length == 0 { 0 } else { length.next_power_of_two() }
+}
+
 /// Return True if `part` stands in `text` at `position`.
 pub fn has_at(text: &[u8], position: usize, part: impl AsRef<[u8]>) -> bool {
     text.get(position..).is_some_and(|rest| rest.starts_with(part.as_ref()))
@@ -47,10 +52,14 @@ pub fn partition<'a>(text: &'a [u8], separator: &str) -> (&'a [u8], &'a [u8]) {
     split_once(text, separator).unwrap_or((text, &text[text.len()..]))
 }
 
-/// Return the texts before and after the first `separator`, which is short. A general search would take longer to set up.
+/// Return the first position of `part`, which is short and not empty. A general search would take longer to set up.
+pub fn find_short(text: &[u8], part: &[u8]) -> Option<usize> {
+    memchr::memchr_iter(*part.first()?, text).find(|&start| has_at(text, start, part))
+}
+
+/// Return the texts before and after the first `separator`, which is short.
 pub fn split_once<'a>(text: &'a [u8], separator: &str) -> Option<(&'a [u8], &'a [u8])> {
-    let start =
-        memchr::memchr_iter(*separator.as_bytes().first()?, text).find(|&start| has_at(text, start, separator))?;
+    let start = find_short(text, separator.as_bytes())?;
     Some((&text[..start], &text[start + separator.len()..]))
 }
 

@@ -95,6 +95,8 @@ pub struct Verdict {
     pub correlation_key: Bytes,
     /// The span of the counted logs' own times, if it exceeds the rule's time frame; else 0.
     pub log_span_s: i64,
+    /// The event's fields as the spool stores them, if a thread has encoded them ahead.
+    pub fields_json: Option<Vec<u8>>,
 }
 
 impl Verdict {
@@ -117,6 +119,7 @@ impl Verdict {
             counted_senders: Vec::new(),
             correlation_key: Bytes::new(),
             log_span_s: 0,
+            fields_json: None,
         }
     }
 

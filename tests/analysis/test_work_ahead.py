@@ -7,6 +7,8 @@ from random import Random
 
 import pytest
 
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context, RecordFormatter, Records
 from garrison.analysis.event import Arrival
 from garrison.analysis.native import Arrivals, Session
 from garrison.analysis.program import Program
@@ -63,6 +65,23 @@ def test_attacks_against_all_layers_with_sigma_correlations(shares: bool) -> Non
 def test_recorded_events_beside_the_stock_rules(read: Callable[[], list[Arrival]]) -> None:
     arrivals = spread_in_time(take_runs(read_stream(read), Random(1)))
     require_same_results(PROGRAMS["both"](), arrivals, shares=True)
+
+
+@pytest.mark.parametrize("read", STREAMS)
+def test_recorded_events_get_the_same_records(read: Callable[[], list[Arrival]]) -> None:
+    arrivals = spread_in_time(take_runs(read_stream(read), Random(2)))
+    arrivals[::7] = [arrival._replace(age_s=1.5) for arrival in arrivals[::7]]
+
+    def format_records(*, works_ahead: bool) -> Records:
+        analyzer, batch = Analyzer(PROGRAMS["both"](), host_name=b"manager", shares=True), Arrivals(arrivals)
+        analyzer.prepare_batch(batch)
+        if works_ahead:
+            analyzer.core.work_ahead(batch)
+        formatter = RecordFormatter(SinkPlan(spool=True), Context(manager_name="manager"))
+        return formatter.format_batch(analyzer.analyze_prepared(batch), 0)
+
+    plain = format_records(works_ahead=False)
+    assert plain.spool and format_records(works_ahead=True) == plain
 
 
 def test_a_batch_that_was_drafted_with_another_ruleset_gets_the_verdicts_of_the_new_one() -> None:

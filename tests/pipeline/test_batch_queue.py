@@ -67,7 +67,7 @@ def test_a_full_queue_makes_the_sender_wait() -> None:
         queue = BatchQueue(lambda *_: None, ThreadLimit(1, is_fixed=True))
         for position in range(0, 10_000, 500):
             queue.submit(position, make_batch(500), lambda _: None)
-            assert 0 < queue.size <= batch_queue.MAX_QUEUED_EVENTS_PER_THREAD + 500
+            assert 0 < queue.size <= 3 * batch_queue.MAX_QUEUED_EVENTS_PER_THREAD + 500
 
     asyncio.run(play())
 
@@ -86,6 +86,26 @@ def test_threads_get_only_large_batches_of_a_busy_node(
             queue.submit(position, make_batch(count), lambda batch: sizes.append(len(batch)))
         queue.drain()
         assert (turns, sizes) == ([0, 1, 2], threaded)
+
+    asyncio.run(play())
+
+
+def test_the_event_loop_judges_a_batch_itself_while_the_threads_are_behind(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(batch_queue, "LOAD_PERIOD_S", 0.0)
+    monkeypatch.setattr(batch_queue, "HIGH_LOAD", 0.0)
+    size = batch_queue.MAX_QUEUED_EVENTS_PER_THREAD
+
+    async def play() -> None:
+        turns, may_end = list[int](), threading.Event()
+        work_ahead = Mock(side_effect=lambda _: may_end.wait(60))
+        queue = BatchQueue(lambda position, _: turns.append(position), ThreadLimit(1))
+        for position, count in enumerate([1, size, size, size]):
+            queue.submit(position, make_batch(count), work_ahead)
+        may_end.set()
+        queue.drain()
+        assert (turns, work_ahead.call_count) == ([0, 1, 2, 3], 2)
 
     asyncio.run(play())
 

@@ -11,6 +11,7 @@ use super::gate::{Access, ReplayGate};
 use super::{Analyzer, Evaluation, Judged};
 use crate::decoders::Decoded;
 use crate::memory::Memory;
+use crate::records::spool::encode_event_fields;
 use crate::rules::Ruleset;
 use crate::verdict::Verdict;
 
@@ -35,7 +36,8 @@ impl Analyzer {
         let verdict = evaluation.judge(&mut decoded.clone());
         let Evaluation { facts, matches, limit, .. } = evaluation;
         // The `if_fts` line of a fact is built from the memory, and no gate is asked for that.
-        let judged = Judged { verdict: verdict.ok().filter(|_| !shares_lines || facts.is_empty())?, facts };
+        let mut judged = Judged { verdict: verdict.ok().filter(|_| !shares_lines || facts.is_empty())?, facts };
+        judged.verdict.fields_json = Some(encode_event_fields(&decoded.arrival, &judged.verdict.event));
         Some(Draft { ruleset, judged, matches: matches?, is_cut_short: limit.is_cut_short || decoded.is_cut_short })
     }
 

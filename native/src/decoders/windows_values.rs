@@ -15,12 +15,16 @@ use bytes::Bytes;
 use memchr::{memchr_iter, memchr2};
 
 use crate::json::{self, Json, find_byte_to_escape, resolve_short_escape};
-use crate::text::{self, parse_hex, trim_end};
+use crate::text::{self, find_short, parse_hex, trim_end};
+
+/// Return True if a field of a Windows event may have another plain form.
+pub fn has_escapes(name: &[u8], value: &[u8]) -> bool {
+    name.starts_with(b"win.") && name != b"win.system.message" && memchr2(b'\\', b'&', value).is_some()
+}
 
 /// Return the plain form of any field of a Windows event.
 pub fn unescape_field(name: &[u8], value: &Bytes) -> Bytes {
-    let has_two_forms = name.starts_with(b"win.") && name != b"win.system.message";
-    if has_two_forms && memchr2(b'\\', b'&', value).is_some() { unescape_value(value) } else { value.clone() }
+    if has_escapes(name, value) { unescape_value(value) } else { value.clone() }
 }
 
 /// Return the plain form of an escaped value, without white space at its end.
@@ -55,11 +59,16 @@ pub fn resolve_optional_entities(text: &[u8]) -> Option<Vec<u8>> {
 
 /// Return a description with the plain form of each value that it quotes. The longest value goes first.
 ///
-/// `values` has each value in its escaped and in its plain form.
-pub fn replace_quoted_values(description: &[u8], values: impl Iterator<Item = (Bytes, Bytes)>) -> Vec<u8> {
+/// `values` are the escaped values that have a `\` or a `&`.
+pub fn replace_quoted_values<'a>(description: &[u8], values: impl Iterator<Item = &'a Bytes>) -> Vec<u8> {
+    // A search takes long to set up, and the end of a value rules out most.
+    let may_occur = |own: &&Bytes| {
+        own.len() <= description.len() && find_short(description, &own[own.len().saturating_sub(4)..]).is_some()
+    };
     let mut quotes: Vec<_> = values
-        .filter(|(own, plain)| own != plain)
-        .filter_map(|(own, plain)| Some((description.find(&own)?, own, plain)))
+        .filter(may_occur)
+        .filter_map(|own| Some((description.find(own)?, own, unescape_value(own))))
+        .filter(|(_, own, plain)| *own != plain)
         .collect();
     let (mut text, mut done) = (Vec::new(), 0);
     while let Some((start, own, plain)) = quotes.iter().min_by_key(|(start, own, _)| (*start, Reverse(own.len()))) {

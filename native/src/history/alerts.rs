@@ -135,9 +135,9 @@ fn looks_escaped(object: &[u8]) -> bool {
 /// Give the Windows values that a description quotes their plain form. No real event has more than MAX_DYNAMIC_FIELDS.
 fn make_description_plain(description: &mut Cow<[u8]>, object: &[u8]) {
     if description.len() <= MAX_PLAIN_DESCRIPTION_BYTES && memchr::memchr2(b'\\', b'&', description).is_some() {
-        let values = list_windows_values(object).into_iter().take(MAX_DYNAMIC_FIELDS);
-        let values = values.filter(|value| memchr::memchr2(b'\\', b'&', value).is_some());
-        *description = replace_quoted_values(description, values.map(|own| (own.clone(), unescape_value(&own)))).into();
+        let values = list_windows_values(object);
+        let escaped = values.iter().take(MAX_DYNAMIC_FIELDS).filter(|own| memchr::memchr2(b'\\', b'&', own).is_some());
+        *description = replace_quoted_values(description, escaped).into();
     }
 }
 

@@ -15,6 +15,7 @@ use crate::event::Arrival;
 use crate::failure::{catch, lock};
 use crate::packer::Packer;
 use crate::system::sockets;
+use crate::text::round_capacity;
 
 /// No further socket is read beyond these frames or bytes. Their analysis takes some tens of milliseconds.
 const MAX_ROUND_FRAMES: usize = 1_024;
@@ -80,6 +81,7 @@ pub struct Reader {
     max_unbilled: Amount,
     max_threads: usize,
     buffer: Vec<u8>,
+    last_records_bytes: usize,
 }
 
 impl Reader {
@@ -90,13 +92,16 @@ impl Reader {
             max_unbilled,
             max_threads,
             buffer: vec![0; MAX_READ_BYTES],
+            last_records_bytes: 0,
         }
     }
 
     /// Read the `ready` sockets once, until the round is full. `now` is monotonic, and `at` is the Unix time.
     pub fn read(&mut self, ready: &[Descriptor], now: f64, at: f64) -> Round {
         let mut round = Round::default();
+        round.records.0.reserve(round_capacity(2 * self.last_records_bytes));
         self.read_frames(ready, at, &mut round);
+        self.last_records_bytes = round.records.0.len();
         let channels: Vec<&SharedChannel> = round.senders.iter().map(|sender| &self.channels[sender]).collect();
         // Threads cost more CPU time, so they help only a node that is behind.
         let threads = if round.is_full() { (round.total.count / FRAMES_PER_THREAD).min(self.max_threads) } else { 1 };

@@ -98,7 +98,7 @@ impl HistoryWriter {
     }
 
     fn finish(&mut self, py: Python) -> PyResult<Written> {
-        let written = self.work(py, Writer::finish)?;
+        let written = self.work(py, |writer| writer.finish().inspect(|_| super::release_free_memory()))?;
         let times_ms = written.period_ms.map_or(Vec::new(), |(first_ms, last_ms)| vec![first_ms, last_ms]);
         let [words, sidecar] = [written.words, written.sidecar].map(|bytes| bytes.map(|bytes| Text(bytes.into())));
         Ok((written.records, written.damaged, times_ms, words, sidecar))

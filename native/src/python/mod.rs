@@ -24,6 +24,9 @@ use pyo3::prelude::*;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// Freed pages return to the system after four times this time. With the default, each peak lasts for four seconds.
+const PURGE_DELAY_MS: std::ffi::c_long = 100;
+
 create_exception!(
     garrison_core,
     CoreFault,
@@ -44,6 +47,7 @@ fn release_free_memory() {
 #[pymodule]
 fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     crate::failure::keep_panic_messages();
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MS);
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     module.add("SOURCE_CHECKSUM", env!("SOURCE_CHECKSUM"))?;
     module.add("CoreFault", module.py().get_type::<CoreFault>())?;

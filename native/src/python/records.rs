@@ -7,8 +7,8 @@ use pyo3::types::PyBytes;
 use super::analyzer::Verdicts;
 use super::values::{Object, Text, from_foreign, read_verdict, to_tuple, write_rule, write_verdict};
 use super::{CoreFault, run};
-use crate::event::Foreign;
-use crate::records::spool::{SpoolBatch, SyscheckFields};
+use crate::event::{Foreign, Static};
+use crate::records::spool::{ColumnField, SpoolBatch, SyscheckFields};
 use crate::records::{Batch, Fallible, Host, Labels, Mitre, Plan, Responder, Writer};
 use crate::verdict::{RuleInfo, Verdict};
 
@@ -38,6 +38,10 @@ fn to_bytes(text: Text) -> Bytes {
 
 fn to_list(texts: Vec<Text>) -> Vec<Bytes> {
     texts.into_iter().map(to_bytes).collect()
+}
+
+fn to_column(names: Vec<Text>) -> Vec<ColumnField> {
+    names.into_iter().map(|Text(name)| (Static::from_name(&name), name.into())).collect()
 }
 
 impl Host for PythonHost<'_> {
@@ -118,7 +122,7 @@ impl RecordWriter {
             archives_json: outputs.archives_json,
             archives_text: outputs.archives_text,
             firewall: outputs.firewall,
-            spool_columns: outputs.spool.then(|| columns.into_iter().map(to_list).collect()),
+            spool_columns: outputs.spool.then(|| columns.into_iter().map(to_column).collect()),
         };
         Self { writer: Writer::new(plan), source, can_respond: None }
     }

@@ -12,6 +12,7 @@ use crate::failure::lock;
 use crate::memory::table::{ScopeName, Table};
 use crate::sharing::held::{HeldEvents, Question, Report, Results, Scopes, Standing};
 use crate::sharing::{ALONE, SHARED, scope_log};
+use crate::text::round_capacity;
 
 /// The members of `garrison.correlation.messages.Question`. The numbers come from other nodes, and may be too large.
 type QuestionRow = (i128, f64, Text, Text, i128, i128, i64);
@@ -94,7 +95,8 @@ impl Session {
         arrivals: &Arrivals,
     ) -> PyResult<(Verdicts, Vec<ReportRow<'py>>)> {
         let Batch { inputs, failures } = arrivals.take();
-        let mut results = Results { outcomes: Vec::with_capacity(inputs.len()), reports: Vec::new(), failures };
+        let mut results =
+            Results { outcomes: Vec::with_capacity(round_capacity(inputs.len())), reports: Vec::new(), failures };
         py.detach(|| {
             self.analyzer.get().with(|analyzer, memory| {
                 for input in inputs {

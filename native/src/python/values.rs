@@ -332,6 +332,7 @@ pub fn read_verdict(verdict: &Object) -> PyResult<Verdict> {
         counted_senders: get_texts(verdict, "counted_senders")?,
         correlation_key: get_text(verdict, "correlation_key")?,
         log_span_s: get(verdict, "log_span_s")?,
+        fields_json: None,
     })
 }
 

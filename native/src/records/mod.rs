@@ -25,12 +25,12 @@ use bytes::Bytes;
 
 use crate::event::{Event, Foreign};
 use crate::failure::catch;
-use crate::text::detach;
+use crate::text::{detach, round_capacity};
 use crate::verdict::{Outcome, RuleInfo, Verdict};
 use alert_json::{Form, JsonEncoder};
 use layout::Layout;
 use rule_json::RuleParts;
-use spool::{Spool, SpoolBatch, SyscheckFields};
+use spool::{ColumnField, Spool, SpoolBatch, SyscheckFields};
 
 /// A full cache of rules is emptied, so that those of earlier rulesets do not stay.
 const MAX_CACHED_RULES: usize = 20_000;
@@ -78,7 +78,7 @@ pub struct Plan {
     pub archives_text: bool,
     pub firewall: bool,
     /// The decoded fields of each of the spool's columns, and last those with hashes; None without a spool.
-    pub spool_columns: Option<Vec<Vec<Bytes>>>,
+    pub spool_columns: Option<Vec<Vec<ColumnField>>>,
 }
 
 /// A verdict whose rule can trigger an active response, with its alert line. `outcome` is its event's place.
@@ -243,7 +243,12 @@ impl Writer {
     pub fn write<'a>(&mut self, host: &dyn Host, outcomes: &'a [Outcome], offset: u64) -> Batch<'a> {
         let (mut batch, mut spool) = (Batch { offset, ..Batch::default() }, Spool::default());
         // A text that grows is copied each time, so each begins with room for a batch like the last one.
-        batch.files.list().into_iter().zip(self.last_sizes).for_each(|(file, size)| file.reserve(2 * size));
+        batch
+            .files
+            .list()
+            .into_iter()
+            .zip(self.last_sizes)
+            .for_each(|(file, size)| file.reserve(round_capacity(2 * size)));
         spool.reserve(outcomes);
         for (place, outcome) in outcomes.iter().enumerate() {
             let event_id = outcome.arrival.as_ref().map_or(&[][..], |arrival| &arrival.id);

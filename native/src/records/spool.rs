@@ -6,11 +6,11 @@ use bstr::ByteSlice;
 use bytes::Bytes;
 
 use super::{Fallible, Host, append_all, place};
-use crate::decoders::windows_values::replace_quoted_values;
-use crate::event::{Arrival, Event, LOCAL_AGENT, queue};
+use crate::decoders::windows_values::{has_escapes, replace_quoted_values};
+use crate::event::{Arrival, Event, LOCAL_AGENT, Name, Static, queue};
 use crate::json::write_string;
 use crate::packer::Packer;
-use crate::text::format_number;
+use crate::text::{format_number, round_capacity};
 use crate::verdict::{Outcome, RuleInfo, Verdict};
 
 /// A larger batch is divided into several records.
@@ -42,7 +42,9 @@ pub struct SyscheckFields {
 }
 
 /// A name in UTF-8, and its value.
-type Field<'a> = (Cow<'a, [u8]>, Bytes);
+type Field<'a> = (Cow<'a, [u8]>, Cow<'a, [u8]>);
+/// A field that can fill a column: the static one of its name, or else the dynamic one.
+pub type ColumnField = (Option<Static>, Name);
 
 /// A column in Parquet's plain encoding: a digit for each row that says if it has a text, and the texts.
 #[derive(Default)]
@@ -75,9 +77,7 @@ struct Columns {
 struct Row {
     source: Packer,
     verdict: Packer,
-    values: Vec<Option<Bytes>>,
-    /// Empty for an event without fields.
-    json: Vec<u8>,
+    values: Packer,
 }
 
 #[derive(Default)]
@@ -93,7 +93,7 @@ impl Spool {
     pub fn reserve(&mut self, outcomes: &[Outcome]) {
         let size = outcomes.iter().map(|outcome| outcome.verdict.event.full_log.len() + 4).sum::<usize>();
         for data in [&mut self.columns.messages.data, &mut self.columns.fields.data, &mut self.columns.texts.0] {
-            data.reserve((2 * size).min(FULL_RECORD_BYTES));
+            data.reserve(round_capacity(2 * size).min(FULL_RECORD_BYTES));
         }
     }
 
@@ -101,15 +101,16 @@ impl Spool {
         &mut self,
         host: &dyn Host,
         manager_name: &[u8],
-        column_fields: &[Vec<Bytes>],
+        column_fields: &[Vec<ColumnField>],
         arrival: &Arrival,
         verdict: &Verdict,
         packed_rule: Option<&[u8]>,
     ) -> Fallible<()> {
         self.row.set_source(manager_name, arrival, &verdict.event);
         self.row.set_verdict(arrival, verdict, packed_rule);
-        self.row.set_fields(host, column_fields, arrival, &verdict.event)?;
-        self.columns.push(&self.row, arrival, &verdict.event);
+        let json = self.row.set_fields(host, column_fields, arrival, verdict)?;
+        self.columns.push(&self.row, &json, arrival, &verdict.event);
+        self.columns.text_count += 3 + column_fields.len();
         if self.columns.size_bytes >= FULL_RECORD_BYTES || self.columns.times_ms.len() == MAX_RECORD_EVENTS {
             self.batches.extend(std::mem::take(&mut self.columns).encode());
         }
@@ -147,52 +148,42 @@ impl Row {
         packer.optional_bytes(decoder.and_then(|decoder| decoder.parent.as_deref()));
     }
 
-    fn set_fields(
+    /// Return the JSON of the fields, which is empty for an event without any.
+    fn set_fields<'a>(
         &mut self,
         host: &dyn Host,
-        columns: &[Vec<Bytes>],
+        columns: &[Vec<ColumnField>],
         arrival: &Arrival,
-        event: &Event,
-    ) -> Fallible<()> {
-        let age_ms = (arrival.age_s != 0.0).then(|| (arrival.age_s * 1e3).round_ties_even() as i64);
-        self.json.clear();
-        self.values.clear();
+        verdict: &'a Verdict,
+    ) -> Fallible<Cow<'a, [u8]>> {
+        let event = &*verdict.event;
+        self.values.0.clear();
         if let Some(syscheck) = &event.extra {
-            let fields = host.list_syscheck_fields(syscheck, age_ms)?;
-            self.values = fields.values;
-            self.json.extend_from_slice(&to_stored_text(&fields.json));
-        } else if event.statics.is_empty() && event.dynamic.is_empty() && age_ms.is_none() {
-            self.values.resize(columns.len(), None);
-        } else {
-            let fields = merge_fields(event, age_ms);
-            pick_values(&mut self.values, columns, &fields);
-            encode_fields(&mut self.json, &fields);
-            if self.json.len() > MAX_FIELDS_BYTES {
-                encode_fields(&mut self.json, &omit_largest(fields));
-            }
+            let fields = host.list_syscheck_fields(syscheck, find_age_ms(arrival))?;
+            assert_eq!(fields.values.len(), columns.len());
+            fields.values.iter().fold(&mut self.values, |values, value| values.optional_bytes(value.as_deref()));
+            return Ok(to_stored_text(&fields.json).into_owned().into());
         }
-        Ok(())
+        pick_values(&mut self.values, columns, event);
+        Ok(verdict.fields_json.as_deref().map_or_else(|| encode_event_fields(arrival, event).into(), Cow::from))
     }
 }
 
 impl Columns {
-    fn push(&mut self, row: &Row, arrival: &Arrival, event: &Event) {
+    fn push(&mut self, row: &Row, json: &[u8], arrival: &Arrival, event: &Event) {
         let message = to_stored_text(&arrival.message);
         self.times_ms.push((arrival.at * 1e3 + 0.0005) as i64);
         self.texts.bytes(&row.source.0).bytes(&row.verdict.0).optional_bytes(event.header_host.as_deref());
-        for value in &row.values {
-            self.texts.optional_bytes(value.as_deref());
-        }
-        self.text_count += 3 + row.values.len();
+        self.texts.raw(&row.values.0);
         self.messages.push(Some(&message));
-        self.fields.push(Some(&row.json[..]).filter(|json| !json.is_empty()));
-        self.size_bytes += message.len() + row.json.len() + row.source.0.len() + row.verdict.0.len();
+        self.fields.push(Some(json).filter(|json| !json.is_empty()));
+        self.size_bytes += message.len() + json.len() + row.source.0.len() + row.verdict.0.len();
     }
 
     /// Return the record; None without events.
     fn encode(self) -> Option<SpoolBatch> {
         let (first_ms, events) = (*self.times_ms.first()?, self.times_ms.len());
-        let mut packer = Packer(Vec::with_capacity(self.size_bytes + self.texts.0.len() + 20 * events));
+        let mut packer = Packer(Vec::with_capacity(round_capacity(self.size_bytes + self.texts.0.len() + 20 * events)));
         packer.array(4).array(events);
         for time_ms in self.times_ms {
             packer.integer(time_ms.saturating_mul(1_000));
@@ -261,8 +252,25 @@ fn make_description_plain(verdict: &Verdict) -> Cow<'_, [u8]> {
     if event.queue != queue::WINDOWS || memchr::memchr2(b'\\', b'&', description).is_none() {
         return description.into();
     }
-    let values = event.dynamic.iter().zip(event.list_plain_fields()).map(|((_, own), (_, plain))| (own.clone(), plain));
-    replace_quoted_values(description, values).into()
+    let escaped = event.dynamic.iter().filter(|(name, value)| has_escapes(&name.text, value));
+    replace_quoted_values(description, escaped.map(|(_, value)| value)).into()
+}
+
+fn find_age_ms(arrival: &Arrival) -> Option<i64> {
+    (arrival.age_s != 0.0).then(|| (arrival.age_s * 1e3).round_ties_even() as i64)
+}
+
+/// Return the JSON of all decoded fields, which is empty without any. Python encodes those of file integrity.
+pub fn encode_event_fields(arrival: &Arrival, event: &Event) -> Vec<u8> {
+    let (age_ms, mut json) = (find_age_ms(arrival), Vec::new());
+    if !(event.statics.is_empty() && event.dynamic.is_empty() && age_ms.is_none()) {
+        let fields = merge_fields(event, age_ms);
+        encode_fields(&mut json, &fields);
+        if json.len() > MAX_FIELDS_BYTES {
+            encode_fields(&mut json, &omit_largest(fields));
+        }
+    }
+    json
 }
 
 /// Return all decoded fields, with plain Windows values. The first value of a name counts, as in an alert.
@@ -270,18 +278,19 @@ fn make_description_plain(verdict: &Verdict) -> Cow<'_, [u8]> {
 /// MAX_DYNAMIC_FIELDS bounds the search for equal names.
 fn merge_fields(event: &Event, age_ms: Option<i64>) -> Vec<Field<'_>> {
     let mut fields: Vec<Field> = Vec::with_capacity(event.statics.len() + event.dynamic.len() + 1);
-    fields.extend(event.statics.iter().map(|(field, value)| (field.name().as_bytes().into(), value.clone())));
-    for (name, value) in event.list_plain_fields() {
-        let name: Cow<[u8]> = match name.is_ascii() {
-            true => name[..].into(),
-            false => String::from_utf8_lossy(name).into_owned().into_bytes().into(),
+    fields.extend(event.statics.iter().map(|(field, value)| (field.name().as_bytes().into(), value[..].into())));
+    for (name, value) in &event.dynamic {
+        let value = event.make_plain(name, value);
+        let name: Cow<[u8]> = match name.text.is_ascii() {
+            true => name.text[..].into(),
+            false => String::from_utf8_lossy(&name.text).into_owned().into_bytes().into(),
         };
         // A log cannot make itself late.
         if name != AGE_FIELD && !fields.iter().any(|(known, _)| is_same_name(known, &name)) {
             fields.push((name, value));
         }
     }
-    fields.extend(age_ms.map(|age_ms| (AGE_FIELD.into(), format_number(age_ms))));
+    fields.extend(age_ms.map(|age_ms| (AGE_FIELD.into(), age_ms.to_string().into_bytes().into())));
     fields
 }
 
@@ -291,16 +300,27 @@ fn is_same_name(one: &[u8], other: &[u8]) -> bool {
 }
 
 /// Add the first field of each column that the event has. The last column joins all of its fields.
-fn pick_values(values: &mut Vec<Option<Bytes>>, columns: &[Vec<Bytes>], fields: &[Field]) {
-    let Some((hash_names, columns)) = columns.split_last() else { return };
-    let find = |name: &Bytes| fields.iter().find(|(own, _)| is_same_name(own, name)).map(|(_, value)| value.clone());
-    values.extend(columns.iter().map(|names| names.iter().find_map(find)));
-    values.push(hash_names.iter().filter_map(find).reduce(|all, next| bstr::join(" ", [all, next]).into()));
+fn pick_values(values: &mut Packer, columns: &[Vec<ColumnField>], event: &Event) {
+    let Some((hash_fields, columns)) = columns.split_last() else { return };
+    let find = |(field, name): &ColumnField| match field.and_then(|field| event.get_static(field)) {
+        Some(value) => Some(value[..].into()),
+        None => {
+            let (own, value) = event.dynamic.iter().find(|(own, _)| own.hash == name.hash && own.text == name.text)?;
+            Some(event.make_plain(own, value))
+        }
+    };
+    for fields in columns {
+        values.optional_bytes(fields.iter().find_map(find).as_deref());
+    }
+    values.optional_bytes(
+        hash_fields.iter().filter_map(find).reduce(|all, next| bstr::join(" ", [all, next]).into()).as_deref(),
+    );
 }
 
 /// Replace the content of `json` with the object of the fields.
 fn encode_fields(json: &mut Vec<u8>, fields: &[Field]) {
     json.clear();
+    json.reserve(fields.iter().map(|(name, value)| name.len() + value.len() * 9 / 8 + 8).sum());
     json.push(b'{');
     for (index, (name, value)) in fields.iter().enumerate() {
         json.extend((index > 0).then_some(b','));
@@ -326,7 +346,7 @@ fn omit_largest(fields: Vec<Field<'_>>) -> Vec<Field<'_>> {
         let Some(rest) = room.checked_sub(size) else { break };
         (room, is_kept[place]) = (rest, true);
     }
-    let omitted = format_number(is_kept.iter().filter(|is_kept| !**is_kept).count());
+    let omitted = is_kept.iter().filter(|is_kept| !**is_kept).count().to_string().into_bytes().into();
     let mut kept: Vec<_> =
         fields.into_iter().zip(is_kept).filter_map(|(field, is_kept)| is_kept.then_some(field)).collect();
     match kept.iter_mut().find(|(name, _)| *name == OMITTED_FIELD) {

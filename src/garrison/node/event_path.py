@@ -223,7 +223,7 @@ class EventPath:
             journal=self.wals.agents,
             after_written=pipeline.call_when_written,
             node_budget=budget,
-            max_threads=self.plan.max_threads + 1,
+            max_threads=max(1, self.plan.max_threads),
             answer_probe=self._respond_to_probe,
         )
         options = replace(context.config.internal, garrison_max_agents=self.plan.max_agents)

@@ -32,6 +32,7 @@ MIN_THREAD_EVENTS = 32
 """A smaller batch is not worth the way to a thread and back."""
 
 MAX_QUEUED_BATCHES, MAX_QUEUED_EVENTS_PER_THREAD = 4096, 1024
+"""The queue holds one share more for the event loop, and one that keeps the threads busy while it judges its own."""
 
 
 class ThreadLimit(NamedTuple):
@@ -67,7 +68,7 @@ class BatchQueue:
     def submit(self, position: int, batch: Arrivals, work_ahead: Callable[[Arrivals], None]) -> None:
         """Evaluate a batch now or later. `position` is the number of events before it."""
         work = None
-        if self._threads and (self._limit.is_fixed or (self._is_loaded and len(batch) >= MIN_THREAD_EVENTS)):
+        if self._threads and (self._limit.is_fixed or self._is_worth_a_thread(len(batch))):
             size, loop = len(batch), asyncio.get_running_loop()
             work = self._threads.submit(_measure, work_ahead, batch)
             work.add_done_callback(lambda _: self._wake(loop))
@@ -78,9 +79,16 @@ class BatchQueue:
             return
         self._queued.append(_Queued(position, size, batch, work))
         self.size += size
-        max_size = MAX_QUEUED_EVENTS_PER_THREAD * self._limit.maximum
+        max_size = MAX_QUEUED_EVENTS_PER_THREAD * (self._limit.maximum + 2)
         while len(self._queued) > MAX_QUEUED_BATCHES or self.size - self._queued[0].size > max_size:
             self._evaluate_oldest()
+
+    def _is_worth_a_thread(self, size: int) -> bool:
+        """Return False too if the threads are behind. The event loop then judges this batch, and does not wait."""
+        if not self._is_loaded or size < MIN_THREAD_EVENTS:
+            return False
+        unfinished = sum(one.size for one in self._queued if one.work is not None and not one.work.done())
+        return unfinished < MAX_QUEUED_EVENTS_PER_THREAD * (self._limit.maximum + 1)
 
     def drain(self) -> None:
         """Evaluate all batches that wait. This blocks until their threads are done."""
