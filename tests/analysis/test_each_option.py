@@ -50,6 +50,9 @@ CONDITIONS = {
             ("address_match_key", "", "10.1.2.3", "10.2.2.3"),
             ("not_address_match_key", "", "10.2.2.3", "10.1.2.3"),
             ("address_match_key_value", 'check_value="office"', "ana", "10.1.2.3"),
+            ("contains_key", "", "by ANA.", "banana"),
+            ("not_contains_key", "", "ana_b", "x/ana"),
+            ("contains_key_value", 'check_value="office"', "ana at 10.1.2.3", "ana at 110.1.2.3"),
         )
     },
     "compiled_rule": ("<compiled_rule>check_id_size</compiled_rule>", log(id="0" * 10), log(id="0")),

@@ -2,7 +2,7 @@
 
 A line of `samples/*.jsonl`: `logs` are sent in order to a fresh analyzer (`[8, "... {n}"]` is eight logs, numbered),
 one each `every_s` seconds, from `location`, on the queue of a module where `queue` names one. A log that is an object
-is sent as its JSON. The last one's answer is compared with `rule`, `level`, `decoder` and
+is sent as its JSON, or as the Windows event of `windows_events`. The last one's answer is compared with `rule`, `level`, `decoder` and
 `fields`. `not` names the rules for which this is the near miss. `product` and `version` feed docs/ruleset.md;
 `origin` is `recorded` for lines of the real program (with another address), and `written` for all others.
 """
@@ -20,6 +20,7 @@ import pytest
 from garrison.alerts.attack import load_attack_table
 from garrison.ruleset import FOLDER
 from tests.ruleset.running import judge_all
+from tests.ruleset.windows_events import build_message, convert_to_4688
 from tests.support.starter import starter_program
 
 SAMPLES = Path(__file__).parent / "samples"
@@ -37,7 +38,8 @@ def expanded(sample: dict[str, Any]) -> list[tuple[bytes, bytes]]:
     messages = []
     for log in sample["logs"]:
         times, text = log if isinstance(log, list) else (1, log)
-        text = text if isinstance(text, str) else json.dumps(text)
+        if not isinstance(text, str):
+            text = build_message(text) if "windows" in text else json.dumps(text)
         for n in range(times):
             messages.append(tuple(part.replace("{n}", str(n)).encode() for part in (place, text)))
     return messages
@@ -92,6 +94,17 @@ def test_ipv4_mapped_ipv6_address_is_decoded_as_a_plain_ipv4_srcip(topic: str) -
             assert verdict.event.static.get("srcip") == b"203.0.113.9", text
             compared += 1
     assert compared
+
+
+def test_each_rule_for_a_new_process_also_holds_for_event_4688() -> None:
+    compared = 0
+    for param in samples():
+        sample = param.values[0]
+        logs = [log for log in sample["logs"] if isinstance(log, dict) and log.get("windows") == "Sysmon/1"]
+        if logs == sample["logs"] and not any("OriginalFileName" in log for log in logs):
+            compare(sample, expanded(sample | {"logs": list(map(convert_to_4688, logs))}))
+            compared += 1
+    assert compared > 100
 
 
 def compare(sample: dict[str, Any], messages: list[tuple[bytes, bytes]]) -> None:

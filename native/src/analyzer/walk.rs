@@ -124,7 +124,7 @@ impl<'r> Evaluation<'r, '_> {
         attempt.refusal = self.test_stateless(walk, rule);
         if attempt.refusal.is_none() && !is_exhausted {
             for alias in &rule.aliases {
-                if let Some(value) = alias.find_value(walk.event) {
+                if let Some(value) = alias.find_value(walk.event, &mut self.limit) {
                     alias.fill(Arc::make_mut(walk.event), value);
                 }
             }

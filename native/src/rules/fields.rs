@@ -7,7 +7,10 @@ use serde::Deserialize;
 
 use crate::decoders::windows_values::{unescape_field, unescape_log};
 use crate::event::{Event, Name, Static, queue};
+use crate::patterns::Pattern;
 use crate::patterns::fixed::Fixed;
+use crate::patterns::literal::Subject;
+use crate::patterns::work_limit::WorkLimit;
 use crate::text::Address;
 
 /// A description that reaches this length is shown with its placeholders unfilled, as in Wazuh 4.x.
@@ -81,11 +84,13 @@ impl Field {
 pub struct Alias {
     name: Name,
     sources: Vec<Field>,
+    /// Selects a part of a source: the first of its groups that is not empty.
+    pattern: Option<Pattern>,
 }
 
 impl Alias {
     /// Return the first source with a value; None if there is none, or if the named field has a value already.
-    pub fn find_value(&self, event: &Event) -> Option<Bytes> {
+    pub fn find_value(&self, event: &Event, limit: &mut WorkLimit) -> Option<Bytes> {
         let field = Static::from_name(&self.name.text);
         if field
             .map_or_else(|| event.get(&self.name), |field| event.get_static(field))
@@ -94,9 +99,16 @@ impl Alias {
             return None;
         }
         let values = self.sources.iter().filter_map(|source| source.read(event).map(Cow::into_owned));
+        let values = values.filter_map(|value| self.select_part(value, limit));
         let takes_address = matches!(field, Some(Static::Srcip | Static::Dstip));
         let mut values = values.filter_map(|value| if takes_address { extract_address(&value) } else { Some(value) });
         values.find(|value| !matches!(&value[..], b"" | b"-" | b"null" | b"N/A"))
+    }
+
+    fn select_part(&self, value: Bytes, limit: &mut WorkLimit) -> Option<Bytes> {
+        let Some(pattern) = &self.pattern else { return Some(value) };
+        let groups = pattern.search(Subject::new(&value), true, limit)?.captures;
+        groups.into_iter().find(|group| !group.is_empty()).map(|group| value.slice(group))
     }
 
     pub fn fill(&self, event: &mut Event, value: Bytes) {

@@ -1,7 +1,8 @@
-//! The lookups of rules in CDB lists. Source: docs/protocol/rules.md 6.1, 6.2.
+//! The lookups of rules in CDB lists. Source: docs/protocol/rules.md 6.1, 6.2; docs/writing-rules.md.
 
 use std::collections::HashMap;
 
+use aho_corasick::{AhoCorasick, BuildError};
 use bytes::Bytes;
 use serde::Deserialize;
 
@@ -22,6 +23,33 @@ pub struct List {
     sizes: Vec<(u8, u8)>,
     /// The length of the longest key.
     max_key_bytes: usize,
+    words: Words,
+}
+
+/// The keys of a list, for the lookups that search them in a text. It is empty if no rule has such a lookup.
+#[derive(Deserialize)]
+#[serde(try_from = "(Vec<Bytes>, Vec<Bytes>)")]
+struct Words {
+    keys: AhoCorasick,
+    values: Vec<Bytes>,
+}
+
+impl TryFrom<(Vec<Bytes>, Vec<Bytes>)> for Words {
+    type Error = BuildError;
+
+    fn try_from((keys, values): (Vec<Bytes>, Vec<Bytes>)) -> Result<Self, BuildError> {
+        Ok(Self { keys: AhoCorasick::builder().ascii_case_insensitive(true).build(keys)?, values })
+    }
+}
+
+impl Words {
+    /// Return the value of each key that stands in the text, and neither begins nor ends inside a word.
+    fn find<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = &'a Bytes> {
+        let is_word = |index| text.get(index).is_some_and(|&byte: &u8| byte.is_ascii_alphanumeric() || byte == b'_');
+        let is_edge = move |index: usize| index == 0 || !(is_word(index - 1) && is_word(index));
+        let whole = self.keys.find_overlapping_iter(text).filter(move |key| is_edge(key.start()) && is_edge(key.end()));
+        whole.map(|key| &self.values[key.pattern().as_usize()])
+    }
 }
 
 impl List {
@@ -62,6 +90,9 @@ enum LookupKind {
     AddressMatchKey,
     NotAddressMatchKey,
     AddressMatchKeyValue,
+    ContainsKey,
+    NotContainsKey,
+    ContainsKeyValue,
 }
 
 /// One `<list>` of a rule. Without a `check`, no stored value matches.
@@ -87,6 +118,9 @@ impl Lookup {
             LookupKind::NotAddressMatchKey => list.find_address(&key).is_none(),
             // Wazuh 4.x inverts this lookup.
             LookupKind::AddressMatchKeyValue => !fits(list.find_address(&key)),
+            LookupKind::ContainsKey => list.words.find(&key).next().is_some(),
+            LookupKind::NotContainsKey => list.words.find(&key).next().is_none(),
+            LookupKind::ContainsKeyValue => list.words.find(&key).any(|value| fits(Some(value))),
         }
     }
 }

@@ -20,6 +20,7 @@ from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile
 from garrison.analysis.starter import AUDIT_FILES, ROOT_IDS, is_starter_ruleset_file, remap_conflicting_ids
 from garrison.core.errors import Diagnostic, RuleError
+from garrison.ruleset import LISTS as STARTER_LISTS
 
 _ANY_DECODER = re.compile(rb"""<decoder\b[^>]*?\bname=["']([^"'<>]+)["']""", re.IGNORECASE)
 """Matches the decoder names in a broken file, so that rules which refer to them cause no follow-up errors."""
@@ -38,8 +39,11 @@ def compile_program(source: Source, *, parsed: ParsedFiles | None = None) -> Pro
     diagnostics: list[Diagnostic] = list(source.faults)
     forests, missing = _parse_and_link_decoders(source, parsed, diagnostics)
     names = decoder_names(forests.build_merged_forest().roots())
+    # The first of equal keys counts, so a site's line replaces that of the starter ruleset.
+    texts = {name: source.lists.get(name, b"") + b"\n" + text for name, text in STARTER_LISTS.items()}
     lists = {
-        name: cdb.CdbList(text, is_strict=source.thresholds.is_strict) for name, text in source.lists.items()
+        name: cdb.CdbList(text, is_strict=source.thresholds.is_strict)
+        for name, text in {**source.lists, **texts}.items()
     }
     sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
     sigma = parsed.get_sigma_program(sigma_sets, source.thresholds)

@@ -22,6 +22,7 @@ from garrison.analysis.source import Source, SourceFile, Thresholds, loading_ord
 from garrison.config.model import AlertsConfig, FolderConfig, RulesetConfig
 from garrison.core.errors import Diagnostic, RuleError
 from garrison.core.osregex import BadOsRegex
+from garrison.ruleset import LISTS as STARTER_LISTS
 
 MAX_FILE_BYTES = 64 * 1024 * 1024
 """Maximum size of one ruleset file."""
@@ -200,7 +201,8 @@ def load_ruleset(
         path = plain if "/" in plain else f"{STOCK['rules']}/{plain}"
         if path not in set_lists:
             _load_cdb_list_file(root / path, (plain, path), lists, diagnostics)
-    for path in set_lists:  # a file of the site replaces the list of a set
+    # A file of the site replaces the list of a set, and extends one of the starter ruleset.
+    for path in (*set_lists, *STARTER_LISTS):
         if os.path.isfile(root / path):  # noqa: PTH113  Path.is_file raises for a very long name
             _load_cdb_list_file(root / path, (path,), lists, diagnostics)
     decoders = _select_rule_or_decoder_paths(

@@ -60,6 +60,7 @@ def _hash_analysis_code() -> bytes:
     paths = sorted(
         [
             *(_PACKAGE / "analysis").rglob("*.py"),
+            *(_PACKAGE / "ruleset/tables").iterdir(),
             _PACKAGE / "core/osregex.py",
             _PACKAGE / "core/windows_values.py",
         ]

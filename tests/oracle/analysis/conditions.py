@@ -93,6 +93,9 @@ def apply_alias(alias: Alias, event: Event) -> None:
         return
     for source in alias.sources:
         value = read_field(event, source)
+        if value is not None and alias.pattern is not None:
+            match = re.search(alias.pattern.source, value)
+            value = next(filter(None, match.groups() if match else ()), None)
         if value is not None and name in ("srcip", "dstip"):
             value = extract_ip_address(value)
         if value is None or value in _NO_VALUE:
@@ -122,11 +125,21 @@ def passes_lookup(lookup: Lookup, event: Event) -> bool:
     """Return True if the `<list>` holds for the event."""
     if (key := read_field(event, lookup.field)) is None:
         return False
+    if "contains" in lookup.kind:
+        values = [value for word, value in lookup.cdb_list.list_words().items() if _has_word(key, word)]
+        if lookup.kind == "contains_key_value":
+            return lookup.check is not None and any(matches(lookup.check, value) for value in values)
+        return bool(values) == (lookup.kind == "contains_key")
     value = (_find_address if "address" in lookup.kind else _find_key)(lookup.cdb_list, key)
     if not lookup.kind.endswith("_value"):
         return (value is None) == lookup.kind.startswith("not_")
     has_value = value is not None and lookup.check is not None and matches(lookup.check, value)
     return has_value == (lookup.kind == "match_key_value")
+
+
+def _has_word(text: bytes, word: bytes) -> bool:
+    edge = rb"(?:(?<!\w)|(?!\w))"
+    return word in text.lower() and re.search(edge + re.escape(word) + edge, text.lower()) is not None
 
 
 def _find_key(cdb_list: CdbList, key: bytes) -> bytes | None:

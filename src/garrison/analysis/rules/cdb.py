@@ -30,7 +30,11 @@ LOOKUPS = (
     "address_match_key",
     "not_address_match_key",
     "address_match_key_value",
+    "contains_key",
+    "not_contains_key",
+    "contains_key_value",
 )
+"""The last three are Garrison's own. They search the keys in the field, as whole words in any case."""
 
 
 _OCTET: Final = rb"(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)"
@@ -59,6 +63,7 @@ class CdbList:
         self.rule_ids: list[int] = []
         self._networks: dict[Network, bytes] = {}
         self._has_address_lookup = False
+        self._has_word_lookup = False
         self._tests_addresses_alone = True
         # The numbers of lines, by what they hold.
         self._unreadable: list[int] = []
@@ -130,11 +135,13 @@ class CdbList:
         """Remember that a rule uses this list. `kind` is one of LOOKUPS; `tests_address` means `srcip` or `dstip`."""
         self.rule_ids.append(rule_id)
         self._has_address_lookup |= "address" in kind
+        self._has_word_lookup |= "contains" in kind
         self._tests_addresses_alone &= "address" in kind or tests_address
 
     def build_table(self) -> dict[str, Any]:
         """Return the list as the core reads it; see `analysis.tables`. A list that no rule uses is empty there."""
         values, networks = (self.values, self._networks) if self.rule_ids else ({}, {})
+        words = self.list_words() if self._has_word_lookup else {}
         return {
             "values": values,
             "networks": {
@@ -142,7 +149,13 @@ class CdbList:
             },
             "sizes": sorted({network[:2] for network in networks}),
             "max_key_bytes": max(map(len, values), default=0),
+            "words": (list(words), list(words.values())),
         }
+
+    def list_words(self) -> dict[bytes, bytes]:
+        """Return the values by their keys in lower case. The first of equal keys counts, and a remark is no key."""
+        pairs = reversed(self.values.items())
+        return {key.lower(): value for key, value in pairs if key.strip() and not key.startswith(b"#")}
 
     def list_idle_lines(self) -> list[int]:
         """Return the numbers of the lines that no rule's lookup can match."""

@@ -18,7 +18,7 @@ from garrison.analysis.fault_report import (
     get_pattern_language,
     printable_excerpt,
 )
-from garrison.analysis.patterns import OSMATCH, OSREGEX, STRING, compile_pattern
+from garrison.analysis.patterns import OSMATCH, OSREGEX, PCRE2, STRING, compile_pattern
 from garrison.analysis.program import Alias, RuleCondition, ThrottleOption
 from garrison.analysis.rules import cdb, conditions
 from garrison.analysis.rules.conditions import BadCondition, Check, Field, name_field
@@ -61,6 +61,7 @@ LIST_FIELDS = (
 
 _LANGUAGE = {"regex": OSREGEX, "action": STRING}
 _NUMBER = re.compile(rb"[0-9]+")
+_GROUP = re.compile(rb"(?<!\\)(?:\\\\)*\((?![?*])")
 _SECONDS = re.compile(rb"[1-9][0-9]{0,5}")
 _GEOIP_OPTIONS = {f"{test}{side}geoip" for test in ("", "same_", "different_") for side in ("src", "dst")}
 _NO_EFFECT = {
@@ -271,6 +272,7 @@ def _parse_cdb_list_element(element: RuleElementNode, draft: RuleDraft) -> None:
         field = conditions.builtin_field(word)
     else:
         field = conditions.dynamic_field(name.lstrip(b" ").partition(b" ")[0])
+        field = field._replace(kind="plain") if "contains" in lookup else field
     pattern = compile_pattern(check, OSMATCH) if check is not None else None
     path = element.text.decode("utf-8", "surrogateescape")
     draft.rule.lists += (
@@ -418,8 +420,13 @@ def _parse_alias_element(element: RuleElementNode, draft: RuleDraft) -> None:
         draft.report.error(
             element.spot, f"<alias> cannot set {printable_excerpt(name)}", "use a field such as dstuser"
         )
-    else:
+    elif (source := element.get_attribute("pattern")) is None:
         draft.rule.aliases += (Alias(name, sources),)
+    elif not _GROUP.search(source):
+        expected = "put the wanted part into brackets, as in user=(\\w+)"
+        draft.report.error(element.spot, "the pattern of <alias> has no group", expected)
+    elif pattern := compile_pattern_or_report_error(source, PCRE2, element.spot, "<alias>", draft.report):
+        draft.rule.aliases += (Alias(name, sources, pattern),)
 
 
 _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {

@@ -1,4 +1,4 @@
-<!-- The Windows event channel: Security, System, Defender, tasks, PowerShell and Sysmon. -->
+<!-- The Windows event channel: Security, System, Defender and tasks. -->
 
 <group name="windows,windows_security,">
   <rule id="203099" level="1" accuracy="0" noalert="1">
@@ -98,6 +98,7 @@
     <field name="win.system.eventID" type="osmatch">^4720$</field>
     <options>no_full_log</options>
     <description>Windows: the user $(win.eventdata.targetUserName) was added by $(win.eventdata.subjectUserName).</description>
+    <info type="text">An administrator or an installer creates an account.</info>
     <mitre>
       <id>T1136</id>
     </mitre>
@@ -109,6 +110,7 @@
     <field name="win.system.eventID" type="osmatch">^4726$</field>
     <options>no_full_log</options>
     <description>Windows: the user $(win.eventdata.targetUserName) was removed by $(win.eventdata.subjectUserName).</description>
+    <info type="text">An administrator removes an account.</info>
     <mitre>
       <id>T1531</id>
     </mitre>
@@ -150,9 +152,10 @@
 
   <rule id="203113" level="10">
     <if_sid>203112</if_sid>
-    <field name="win.eventdata.targetSid" type="pcre2">^S-1-5-32-(?:544|548|549|551)$|^S-1-5-21-.*-(?:512|518|519)$</field>
+    <list field="win.eventdata.targetSid" lookup="contains_key_value" check_value="administers">etc/lists/starter-windows-rights</list>
     <options>no_full_log</options>
     <description>Windows: somebody was added to $(win.eventdata.targetUserName), whose members administer the machine or the domain.</description>
+    <info type="text">An administrator grants a colleague these rights, or the first user of a new computer is set up.</info>
     <mitre>
       <id>T1098</id>
     </mitre>
@@ -175,6 +178,7 @@
     <field name="win.system.eventID" type="osmatch">^1102$</field>
     <options>no_full_log</options>
     <description>Windows: the security log was cleared on $(win.system.computer).</description>
+    <info type="text">Somebody prepares an image of the system.</info>
     <mitre>
       <id>T1070.001</id>
     </mitre>
@@ -186,6 +190,7 @@
     <field name="win.system.eventID" type="osmatch">^4719$|^4715$|^4817$|^4906$|^4912$</field>
     <options>no_full_log</options>
     <description>Windows: the audit policy was changed.</description>
+    <info type="text">A group policy applies a new audit policy.</info>
     <mitre>
       <id>T1562.002</id>
     </mitre>
@@ -262,6 +267,8 @@
     <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the security log is full.</description>
+    <info type="text">The log is too small, and may not overwrite old events.</info>
+    <mitre><id>T1562.002</id></mitre>
     <group>service_availability,</group>
   </rule>
 
@@ -276,10 +283,11 @@
 
   <rule id="203125" level="9">
     <if_sid>203117</if_sid>
-    <field name="win.eventdata.taskContent" type="pcre2">(?i)powershell|mshta|[wc]script|\\(?:Temp|Users\\+Public)\b</field>
-    <field name="win.system.eventID" type="osmatch">^4698$</field>
+    <regex type="pcre2">(?i)"taskContent(?:New)?":".*(?:powershell|mshta|[wc]script|\bcmd(?:\.exe)?(?:\x26|\\u0026)lt;|\\(?:Temp|Users\\+Public)\b)</regex>
+    <match type="pcre2" negate="yes">"eventID":"4702".*"subjectUserSid":"S-1-5-(?:18|19|20)"</match>
     <options>no_full_log</options>
     <description>Windows: the scheduled task $(win.eventdata.taskName) runs a script host or a file in a temporary folder.</description>
+    <info type="text">An administrator or a management agent plans a script.</info>
     <mitre><id>T1053.005</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -307,6 +315,7 @@
     <field name="win.system.eventID" type="osmatch">^4706$|^4707$|^4713$|^4739$|^4765$|^4794$|^4716$|^4766$|^4865$|^4866$|^4867$</field>
     <options>no_full_log</options>
     <description>Windows: $(srcuser) changed a trust, a domain policy, a SID history or the recovery password.</description>
+    <info type="text">An administrator changes the password policy or migrates a domain.</info>
     <mitre><id>T1484</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
@@ -319,6 +328,7 @@
     <throttle timeframe="3600">srcuser, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the user $(srcuser) replicated the passwords of the domain.</description>
+    <info type="text">A service that synchronizes passwords runs under another name than MSOL_.</info>
     <mitre><id>T1003.006</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -355,17 +365,6 @@
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 
-  <rule id="203141" level="8">
-    <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="osmatch">^5136$</field>
-    <field name="win.eventdata.attributeLDAPDisplayName" type="osmatch">^msDS-AllowedToActOnBehalfOfOtherIdentity$|^msDS-AllowedToDelegateTo$|^msDS-KeyCredentialLink$|^nTSecurityDescriptor$|^gPCMachineExtensionNames$|^scriptPath$</field>
-    <field name="win.eventdata.subjectUserName" type="pcre2" negate="yes">\$$|^MSOL_</field>
-    <options>no_full_log</options>
-    <description>Windows: $(srcuser) changed $(win.eventdata.attributeLDAPDisplayName) in the directory.</description>
-    <mitre><id>T1098</id></mitre>
-    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
-  </rule>
-
   <rule id="203142" level="2">
     <if_sid>203127</if_sid>
     <field name="win.system.eventID" type="osmatch">^4735$|^4737$|^4755$</field>
@@ -382,6 +381,7 @@
     <throttle timeframe="3600">dstuser, srcip?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(srcip) got a ticket for $(dstuser) without a password.</description>
+    <info type="text">An old application has an account without preauthentication.</info>
     <mitre><id>T1558.004</id></mitre>
     <group>attack,</group>
   </rule>
@@ -395,6 +395,7 @@
     <throttle timeframe="3600">srcip, srcuser, win.system.computer?, win.eventdata.relativeTargetName?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(srcuser) asked to write a program to an administrative share from $(srcip).</description>
+    <info type="text">An administrator or a tool for software distribution copies a program.</info>
     <mitre><id>T1021.002</id></mitre>
     <group>attack,</group>
   </rule>
@@ -406,6 +407,8 @@
     <field name="win.eventdata.settingValue" type="osmatch">^No$</field>
     <options>no_full_log</options>
     <description>Windows: the firewall was switched off on $(win.system.computer).</description>
+    <info type="text">An administrator looks for a fault, or another firewall takes over.</info>
+    <mitre><id>T1562.004</id></mitre>
     <group>protection_off,</group>
   </rule>
 </group>
@@ -436,6 +439,7 @@
     <field name="image" type="pcre2">(?i)%COMSPEC%|PSEXESVC|cmd(?:\.exe)?\s+/[ck]|powershell|\\(?:Temp|Users\\Public|ProgramData)\\|\\\\127\.0\.0\.1\\</field>
     <options>no_full_log</options>
     <description>Windows: the service $(win.eventdata.serviceName) runs a shell or a file in a writable folder.</description>
+    <info type="text">An administrator uses PsExec, or a tool for hardware loads its driver from a temporary folder.</info>
     <mitre>
       <id>T1543.003</id>
       <id>T1569.002</id>
@@ -449,6 +453,7 @@
     <field name="win.system.providerName" type="pcre2">(?i)Eventlog</field>
     <options>no_full_log</options>
     <description>Windows: a log was cleared on $(win.system.computer).</description>
+    <info type="text">Somebody prepares an image of the system.</info>
     <mitre>
       <id>T1070.001</id>
     </mitre>
@@ -483,9 +488,10 @@
   <rule id="203157" level="8">
     <if_sid>203154</if_sid>
     <field name="win.eventdata.param3" type="osmatch">^disabled$</field>
-    <field name="win.eventdata.param4" type="osmatch">^EventLog$|^WinDefend$|^MpsSvc$|^Sense$|^Sysmon$|^Sysmon64$|^WazuhSvc$</field>
+    <list field="win.eventdata.param4" lookup="contains_key_value" check_value="protects">etc/lists/starter-windows-objects</list>
     <options>no_full_log</options>
     <description>Windows: the protective service $(win.eventdata.param1) was disabled.</description>
+    <info type="text">Another security product takes over.</info>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
   </rule>
@@ -522,6 +528,7 @@
     <field name="win.system.eventID" type="osmatch">^1006$|^1015$|^1116$|^1117$|^1118$|^1119$</field>
     <options>no_full_log</options>
     <description>Windows Defender: malware was found on $(win.system.computer).</description>
+    <info type="text">Defender also reports test files and tools for administration.</info>
     <mitre>
       <id>T1204.002</id>
     </mitre>
@@ -533,6 +540,7 @@
     <field name="win.system.eventID" type="osmatch">^5001$|^5010$|^5012$</field>
     <options>no_full_log</options>
     <description>Windows Defender: the protection was switched off on $(win.system.computer).</description>
+    <info type="text">Another antivirus product takes over.</info>
     <mitre>
       <id>T1562.001</id>
     </mitre>
@@ -545,6 +553,7 @@
     <match>Exclusions</match>
     <options>no_full_log</options>
     <description>Windows Defender: an exclusion was changed.</description>
+    <info type="text">An administrator or a development tool excludes a folder.</info>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
   </rule>
@@ -555,6 +564,8 @@
     <throttle timeframe="3600">win.system.eventID, win.system.computer?, win.eventdata.path?</throttle>
     <options>no_full_log</options>
     <description>Windows Defender: it blocked a program, a connection or a change of its settings.</description>
+    <info type="text">A rule of Defender blocks a macro or a program of your own.</info>
+    <mitre><id>T1204.002</id></mitre>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
 </group>
@@ -577,264 +588,5 @@
     <regex type="pcre2">"(?:subjectUserSid|userContext)":"(?:S-1-5-18|NT AUTHORITY\\+(?i:system)|[^"]*\$)"</regex>
     <options>no_full_log</options>
     <description>Windows maintained its own update task $(win.eventdata.taskName).</description>
-  </rule>
-</group>
-
-<group name="windows,sysmon,">
-  <rule id="203200" level="0" noalert="1">
-    <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Sysmon/Operational$</field>
-    <alias name="srcip">win.eventdata.sourceIp</alias>
-    <alias name="dstip">win.eventdata.destinationIp</alias>
-    <alias name="dstport">win.eventdata.destinationPort</alias>
-    <alias name="srcuser">win.eventdata.user, win.eventdata.sourceUser</alias>
-    <description>Sysmon: all events.</description>
-  </rule>
-
-  <!-- The bit 0x10 of the access mask allows reading memory. -->
-  <rule id="203201" level="12">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^10$</field>
-    <field name="win.eventdata.targetImage" type="pcre2">(?i)\\lsass\.exe$</field>
-    <field name="win.eventdata.grantedAccess" type="pcre2">(?i)[13579bdf][0-9a-f]$</field>
-    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+(?:Sysmon(?:64)?|system32\\+(?:csrss|wininit|services|svchost|lsass|lsm|mrt|msiexec|wbem\\+wmiprvse))\.exe$|Program Files(?: \(x86\))?\\|ProgramData\\+Microsoft\\+Windows Defender\\+Platform\b)</field>
-    <throttle timeframe="3600">win.eventdata.sourceImage, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: $(win.eventdata.sourceImage) opened the memory of LSASS, which holds passwords.</description>
-    <mitre><id>T1003.001</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203202" level="8">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^8$</field>
-    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+system32\\+(?:csrss|wininit|winlogon|services|svchost|dwm|VBoxTray)\.exe$|Program Files|ProgramData\\+Microsoft\\+Windows Defender)</field>
-    <throttle timeframe="3600">win.eventdata.sourceImage, win.eventdata.targetImage?, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: $(win.eventdata.sourceImage) started a thread in $(win.eventdata.targetImage).</description>
-    <mitre><id>T1055</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203203" level="7">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^13$</field>
-    <field name="win.eventdata.targetObject" type="pcre2">(?i)\\CurrentVersion\\+(?:Run(?:Once)?\\|Winlogon\\+(?:Shell|Userinit)$|Image File Execution Options\\.{1,80}\\Debugger$)</field>
-    <throttle timeframe="3600">win.eventdata.targetObject, win.eventdata.details, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: $(win.eventdata.image) set an autostart entry: $(win.eventdata.targetObject).</description>
-    <mitre><id>T1547.001</id></mitre>
-    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
-  </rule>
-
-  <rule id="203204" level="7">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^11$</field>
-    <field name="win.eventdata.targetFilename" type="pcre2">(?i)\\Programs\\+Startup\\+.{1,200}\.(?:exe|lnk|url|bat|cmd|vb[se]|jse?|ps1|hta|scr)$|\\wwwroot\\.{1,200}\.as[hp]x?$|lsass[^\\]{0,40}\.dmp$</field>
-    <options>no_full_log</options>
-    <description>Sysmon: $(win.eventdata.image) wrote an autostart file, a web script or a dump of LSASS: $(win.eventdata.targetFilename).</description>
-    <mitre><id>T1547.001</id></mitre>
-    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
-  </rule>
-
-  <rule id="203205" level="8">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^19$|^20$|^21$</field>
-    <options>no_full_log</options>
-    <description>Sysmon: a WMI subscription was changed.</description>
-    <mitre><id>T1546.003</id></mitre>
-    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
-  </rule>
-
-  <rule id="203206" level="8">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^25$</field>
-    <throttle timeframe="3600">win.eventdata.image, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: the image of the process $(win.eventdata.image) was altered.</description>
-    <mitre><id>T1055.012</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203207" level="6">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^4$|^16$</field>
-    <match negate="yes">"state":"Started"</match>
-    <options>no_full_log</options>
-    <description>Sysmon: the service stopped or its configuration was changed.</description>
-    <mitre><id>T1562.001</id></mitre>
-    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
-  </rule>
-
-  <rule id="203208" level="8">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^6$</field>
-    <field name="win.eventdata.signed" type="osmatch">^false$</field>
-    <options>no_full_log</options>
-    <description>Sysmon: the unsigned driver $(win.eventdata.imageLoaded) was loaded.</description>
-    <mitre><id>T1014</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203209" level="6">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^3$</field>
-    <field name="win.eventdata.image" type="pcre2">(?i)\\(?:mshta|regsvr32|certutil|[wc]script|notepad)\.exe$|\\Users\\+Public\b</field>
-    <throttle timeframe="3600">win.eventdata.image, dstip, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: $(win.eventdata.image) connected to $(dstip), which is unusual for this program.</description>
-    <mitre><id>T1218</id></mitre>
-  </rule>
-
-  <rule id="203210" level="6">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^27$|^28$|^255$</field>
-    <throttle timeframe="3600">win.system.eventID, win.eventdata.image?, win.system.computer?, win.eventdata.targetFilename?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: it blocked a file operation or failed (event $(win.system.eventID)).</description>
-  </rule>
-
-  <rule id="203211" level="9">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^13$</field>
-    <regex type="pcre2">(?i)\\(?:(?:UseLogonCredential|DisableAntiSpyware|Disable(?:Realtime|Behavior)Monitoring|DisableIOAVProtection|LocalAccountTokenFilterPolicy)","details":"DWORD \(0x0+1\)|(?:EnableLUA|RunAsPPL|EnableFirewall|fDenyTSConnections|EnableScriptBlockLogging|DisableRestrictedAdmin)","details":"DWORD \(0x0+\)|Windows Defender\\+Exclusions\\+\w+\\|Classes\\+(?:ms-settings|mscfile)\\+shell\\)|_Classes\\+(?:ms-settings|mscfile)\\+shell\\</regex>
-    <throttle timeframe="3600">win.eventdata.targetObject, win.system.computer?, win.eventdata.details?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: $(win.eventdata.image) weakened a protection in the registry: $(win.eventdata.targetObject).</description>
-    <mitre><id>T1112</id></mitre>
-    <group>protection_off,</group>
-  </rule>
-
-  <rule id="203212" level="9">
-    <if_sid>203200</if_sid>
-    <field name="win.system.eventID" type="osmatch">^17$|^18$</field>
-    <field name="win.eventdata.pipeName" type="pcre2">(?i)^\\+(?:MSSE-\d+-server|postex_|msagent_|PSEXESVC|PAExec|RemCom_|csexecsvc|lsadump)</field>
-    <throttle timeframe="3600">win.eventdata.image, win.system.computer?, win.eventdata.pipeName?</throttle>
-    <options>no_full_log</options>
-    <description>Sysmon: $(win.eventdata.image) uses the pipe of a remote execution tool.</description>
-    <group>attack,</group>
-  </rule>
-</group>
-
-<!-- Commands from Sysmon event 1, Security event 4688 and PowerShell event 4104. Sigma rules detect many more. -->
-<group name="windows,windows_process,">
-  <rule id="203220" level="0" noalert="1">
-    <if_sid>203099</if_sid>
-    <field name="win.system.eventID" type="osmatch">^1$|^4688$|^4104$</field>
-    <field name="win.system.channel" type="osmatch">^Security$|^Microsoft-Windows-Sysmon/Operational$|^Microsoft-Windows-PowerShell/Operational$|^PowerShellCore/Operational$</field>
-    <alias name="command">win.eventdata.commandLine, win.eventdata.scriptBlockText</alias>
-    <alias name="image">win.eventdata.image, win.eventdata.newProcessName</alias>
-    <alias name="parent_image">win.eventdata.parentImage, win.eventdata.parentProcessName</alias>
-    <description>Windows: all new processes and script blocks.</description>
-  </rule>
-
-  <rule id="203221" level="10">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)(?:powershell|pwsh).{0,200} [-/]e(?:c|n|nc|nco|ncod|ncode[a-z]*)? +"?[a-z0-9+/]{4}</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) runs encoded PowerShell code.</description>
-    <mitre><id>T1059.001</id><id>T1027</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203222" level="10">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)certutil.{0,100}[-/](?:urlcache|decode)|bitsadmin.{0,100}/transfer|(?:mshta|regsvr32|msiexec|rundll32)(?:\.exe)?"? .{0,60}(?:https?|javascript|vbscript):|\.Download(?:String|File|Data)\(|\b(?:iwr|irm|Invoke-WebRequest|Invoke-RestMethod) .{0,200}\| *(?:iex|Invoke-Expression)|\biex ?\((?:iwr|irm|Invoke-Web)</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) downloads a file or code with a tool of Windows.</description>
-    <mitre><id>T1105</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203223" level="12">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)vssadmin.{0,20}(?:delete +shadows|resize +shadowstorage)|shadowcopy.{0,40}delete|wbadmin.{0,20}delete|bcdedit.{0,60}(?:recoveryenabled +no|ignoreallfailures)</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) deletes backups or disables recovery.</description>
-    <mitre><id>T1490</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203224" level="12">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)sekurlsa::|lsadump::|mimikatz|dumpert|(?:esentutl|copy).{0,160}config[\\/]+(?:SAM|SECURITY)\b|findstr.{0,30}cpassword|kerberos::|kerberoast|asreproast|\basktgt |lazagne|nanodump|secretsdump|comsvcs.{0,20}(?:minidump|#24)|procdump.{0,60}lsass|\breg(?:\.exe)?"? +save +"?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)\b|ntdsutil.{0,80}ifm|\\ntds\.dit</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) reads stored passwords.</description>
-    <mitre><id>T1003</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203225" level="10">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |Clear-EventLog +[-\w]|auditpol.{0,80}(?:/clear|:disable)|-MpPreference .{0,80}-(?:Disable|Exclusion)|advfirewall +set .{0,30}state +off|fsutil.{0,20}deletejournal|\b(?:(?:sc|net1?)(?:\.exe)?"? +(?:stop|delete|config)|Stop-Service(?: +-Name)?) +"?(?:WinDefend|Sense|EventLog|MpsSvc|Sysmon|Wazuh)|fltmc.{0,10}unload|sysmon(?:64)?(?:\.exe)?"? +-u|amsiInitFailed|Disable-Feature.{0,30}Defender|MSFT_MpPreference +call +(?:Add|Set)|/v +"?(?:(?:AmsiEnable|EnableLUA|RunAsPPL|VulnerableDriverBlocklistEnable)\b.{0,30}/d +"?0\b|(?:DisableAntiSpyware|DisableRealtimeMonitoring|DisableSR|UseLogonCredential)\b.{0,30}/d +"?1\b)|-RemoveDefinitions</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) clears logs or disables a protection.</description>
-    <mitre><id>T1562.001</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203226" level="7">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\bnet1?(?:\.exe)?"? +(?:user|localgroup|group) .{0,120}/add|schtasks.{0,20}/create|\bsc(?:\.exe)?"? +create |\breg(?:\.exe)?"? +add .{0,80}(?:\\Run|SpecialAccounts|UserInitMprLogonScript)|New-LocalUser +[-\w]|Add-LocalGroupMember +-</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) adds a user, a service, a task or an autostart entry.</description>
-    <mitre><id>T1136</id><id>T1053.005</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203227" level="5">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:adfind|sharphound|sharpview|seatbelt|winpeas\w*)\.exe|cmdkey(?:\.exe)?"? +/list|\bnet1?(?:\.exe)?"? +(?:user|group) +/domain|objectClass=trustedDomain|whoami(?:\.exe)?"? +/(?:all|priv|groups)|nltest.{0,20}/(?:domain_trusts|dclist)|\bgroup +"?(?:domain|enterprise) admins</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) lists rights, administrators or trusts.</description>
-    <mitre><id>T1087</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203228" level="10">
-    <if_sid>203220</if_sid>
-    <field name="parent_image" type="pcre2">(?i)\\(?:winword|fodhelper|computerdefaults|eventvwr|sdclt|eqnedt32|mshta|excel|powerpnt|outlook|onenote|acrord32|w3wp|httpd|nginx|sqlservr|tomcat\d*)\.exe$</field>
-    <field name="image" type="pcre2">(?i)\\(?:cmd|powershell|pwsh|[wc]script|mshta|regsvr32|certutil)\.exe$</field>
-    <options>no_full_log</options>
-    <description>Windows: $(parent_image) started the shell or script host $(image).</description>
-    <mitre><id>T1059</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203229" level="7">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\\PSEXESVC\.exe|\b(?:nxc|netexec|crackmapexec)(?:\.exe)?"? +(?:smb|winrm|wmi) |process +call +create|\bp[sa]exec(?:64)?(?:\.exe)?"? .{0,60}\\\\|\bwinrs(?:\.exe)?"? +[-/]r:|127\.0\.0\.1\\+(?:ADMIN|C)\$\\+__|portproxy +add|Net\.Sockets\.TCPClient.{0,200}GetStream|\bnc(?:at|64)?(?:\.exe)?"? .{0,60}-e +(?:cmd|powershell)</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) starts a remote process, a remote shell or a tunnel.</description>
-    <mitre><id>T1021</id></mitre>
-    <group>attack,</group>
-  </rule>
-
-  <rule id="203230" level="9">
-    <if_sid>203220</if_sid>
-    <field name="image" type="pcre2">(?i)\\(?:svchost|lsass|csrss|smss|winlogon|wininit|services|spoolsv)\.exe$</field>
-    <field name="image" type="pcre2" negate="yes">(?i)^[A-Z]:\\+Windows\\+(?:System32|SysWOW64|WinSxS\\+[^\\]+)\\+\w+\.exe$</field>
-    <throttle timeframe="3600">image, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: $(image) has the name of a system process but runs from another folder.</description>
-    <mitre><id>T1036.005</id></mitre>
-    <group>attack,</group>
-  </rule>
-
-  <rule id="203231" level="6">
-    <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:iwr|Invoke-WebRequest|Start-BitsTransfer|curl|wget)(?:\.exe)?"? .{0,300}-(?:o|OutFile|output|Destination) +\S{1,200}\.(?:exe|dll|ps1|bat|vbs|hta)\b</field>
-    <throttle timeframe="3600">command, win.system.computer?</throttle>
-    <options>no_full_log</options>
-    <description>Windows: a command on $(win.system.computer) downloads a program.</description>
-    <mitre><id>T1105</id></mitre>
   </rule>
 </group>
