@@ -40,13 +40,11 @@ def patterns() -> Iterator[tuple[str, bytes]]:
     for path in sorted(FOLDER.glob("*/*.xml")):
         for root in read_elements(path.read_bytes(), path.name):
             for element in everything(root):
-                if (
-                    element.get_attribute("type") == b"pcre2"
-                    and REPEATS.search(element.text)
-                    and element.text not in seen
-                ):
-                    seen.add(element.text)
-                    yield f"{path.name}:{element.line}", element.text
+                is_pcre2 = element.get_attribute("type") == b"pcre2"
+                source = element.text if is_pcre2 else element.get_attribute("pattern")
+                if source and REPEATS.search(source) and source not in seen:
+                    seen.add(source)
+                    yield f"{path.name}:{element.line}", source
 
 
 def everything(element: RuleElementNode) -> Iterator[RuleElementNode]:

@@ -86,6 +86,7 @@ pub struct Alias {
     sources: Vec<Field>,
     /// Selects a part of a source: the first of its groups that is not empty.
     pattern: Option<Pattern>,
+    decodes_url: bool,
 }
 
 impl Alias {
@@ -100,6 +101,7 @@ impl Alias {
         }
         let values = self.sources.iter().filter_map(|source| source.read(event).map(Cow::into_owned));
         let values = values.filter_map(|value| self.select_part(value, limit));
+        let values = values.map(|value| if self.decodes_url { decode_url(decode_url(value)) } else { value });
         let takes_address = matches!(field, Some(Static::Srcip | Static::Dstip));
         let mut values = values.filter_map(|value| if takes_address { extract_address(&value) } else { Some(value) });
         values.find(|value| !matches!(&value[..], b"" | b"-" | b"null" | b"N/A"))
@@ -117,6 +119,29 @@ impl Alias {
             None => event.add(self.name.clone(), value),
         }
     }
+}
+
+/// Return the text with one layer of a URL's escapes resolved: `+`, `%41`, `%u0041`, and the `\x41` of access logs.
+fn decode_url(text: Bytes) -> Bytes {
+    if memchr::memchr3(b'%', b'+', b'\\', &text).is_none() {
+        return text;
+    }
+    let read_byte =
+        |high: u8, low: u8| Some((char::from(high).to_digit(16)? * 16 + char::from(low).to_digit(16)?) as u8);
+    let (mut plain, mut rest) = (Vec::with_capacity(text.len()), &text[..]);
+    while let Some((&first, next)) = rest.split_first() {
+        let escape = match *rest {
+            [b'%', b'u' | b'U', b'0', b'0', high, low, ..] => read_byte(high, low).zip(rest.get(6..)),
+            [b'%', high, low, ..] => read_byte(high, low).zip(rest.get(3..)),
+            [b'\\', b'x', high, low, ..] => read_byte(high, low).zip(rest.get(4..)),
+            [b'+', ..] => Some((b' ', next)),
+            _ => None,
+        };
+        let (byte, after) = escape.unwrap_or((first, next));
+        plain.push(byte);
+        rest = after;
+    }
+    plain.into()
 }
 
 /// Return the address in forms such as `192.0.2.1:443`, `[::1]:443`, `::ffff:192.0.2.1` or `["192.0.2.1", ...]`.

@@ -39,7 +39,30 @@ def test_an_alias_for_an_address_takes_the_bare_ip_or_nothing_for_text_that_is_n
 
 
 @pytest.mark.parametrize(
-    "text", ["<alias>a</alias>", '<alias name="a" />', '<alias name="hostname">a</alias>']
+    ("option", "text", "value"),
+    [
+        (r'pattern="user=(\w*)|by (\w+)"', "by ana", b"ana"),
+        (r'pattern="user=(\w*)|by (\w+)"', "user=", b"second"),
+        (r'pattern="user=(\w*)|by (\w+)"', "x" * 5_000 + " user=ana", b"ana"),
+        ('decode="url"', r"a+%42%2543%u0044\x45", b"a BCDE"),
+        ('decode="url"', "%252541 100% %4 %zz", b"%41 100% %4 %zz"),
+    ],
+)
+def test_an_alias_selects_a_part_of_its_source_or_decodes_it(option: str, text: str, value: bytes) -> None:
+    lab = Lab(child(101, f'<alias name="c" {option}>a, b</alias>'))
+    assert lab.analyze(json.dumps({"a": text, "b": "user=second"})).event.by_name[b"c"] == value
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "<alias>a</alias>",
+        '<alias name="a" />',
+        '<alias name="hostname">a</alias>',
+        '<alias name="a" decode="hex">b</alias>',
+        '<alias name="a" pattern="(?:b)">b</alias>',
+        '<alias name="a" pattern="(b">b</alias>',
+    ],
 )
 def test_an_invalid_alias_element_is_reported_with_file_and_line(text: str) -> None:
     (fault,) = told(child(101, text))

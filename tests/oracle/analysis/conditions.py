@@ -96,6 +96,8 @@ def apply_alias(alias: Alias, event: Event) -> None:
         if value is not None and alias.pattern is not None:
             match = re.search(alias.pattern.source, value)
             value = next(filter(None, match.groups() if match else ()), None)
+        if value is not None and alias.decodes_url:
+            value = _decode_url(_decode_url(value))
         if value is not None and name in ("srcip", "dstip"):
             value = extract_ip_address(value)
         if value is None or value in _NO_VALUE:
@@ -105,6 +107,11 @@ def apply_alias(alias: Alias, event: Event) -> None:
         else:
             add_dynamic_field(event, alias.name, value)
         return
+
+
+def _decode_url(text: bytes) -> bytes:
+    escape = rb"\+|(?:%[uU]00|%|\\x)([0-9A-Fa-f]{2})"
+    return re.sub(escape, lambda match: bytes.fromhex(match[1].decode()) if match[1] else b" ", text)
 
 
 def describe(info: RuleInfo, event: Event) -> bytes:

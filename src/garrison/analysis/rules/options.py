@@ -413,6 +413,7 @@ def _list_alternative_fields(text: bytes) -> tuple[Field, ...]:
 
 def _parse_alias_element(element: RuleElementNode, draft: RuleDraft) -> None:
     name, sources = element.get_attribute("name"), _list_plain_fields(element)
+    source, decode = element.get_attribute("pattern"), element.get_attribute("decode")
     if not name or not sources:
         expected = 'expected <alias name="srcip">FIELD, FIELD</alias>'
         draft.report.error(element.spot, "<alias> without a name or without fields", expected)
@@ -420,13 +421,14 @@ def _parse_alias_element(element: RuleElementNode, draft: RuleDraft) -> None:
         draft.report.error(
             element.spot, f"<alias> cannot set {printable_excerpt(name)}", "use a field such as dstuser"
         )
-    elif (source := element.get_attribute("pattern")) is None:
-        draft.rule.aliases += (Alias(name, sources),)
-    elif not _GROUP.search(source):
+    elif decode not in (None, b"url"):
+        draft.report.error(element.spot, f'decode="{printable_excerpt(decode)}" of <alias>', "use url")
+    elif source is not None and not _GROUP.search(source):
         expected = "put the wanted part into brackets, as in user=(\\w+)"
         draft.report.error(element.spot, "the pattern of <alias> has no group", expected)
-    elif pattern := compile_pattern_or_report_error(source, PCRE2, element.spot, "<alias>", draft.report):
-        draft.rule.aliases += (Alias(name, sources, pattern),)
+    else:
+        pattern = source and compile_pattern_or_report_error(source, PCRE2, element.spot, "<alias>", draft.report)
+        draft.rule.aliases += (Alias(name, sources, pattern or None, decode is not None),)
 
 
 _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {

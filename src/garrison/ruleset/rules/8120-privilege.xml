@@ -132,6 +132,16 @@
     </mitre>
     <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
   </rule>
+
+  <rule id="207505" level="10">
+    <if_sid>200321</if_sid>
+    <list field="user" lookup="contains_key_value" check_value="web_account">etc/lists/starter-linux</list>
+    <throttle timeframe="3600">srcuser, dstuser</throttle>
+    <description>su: $(srcuser), the account of a web server, became $(dstuser).</description>
+    <info type="text">An administrator works in a shell of that account.</info>
+    <mitre><id>T1078.003</id><id>T1505.003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
 </group>
 
 <!-- Users, groups and passwords. -->
@@ -349,5 +359,12 @@
     <description>doas: $(srcuser) tried a forbidden command.</description>
     <mitre><id>T1548</id></mitre>
     <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <!-- The rules for commands are in 8300-commands.xml. -->
+  <rule id="200307" level="0" noalert="1">
+    <if_sid>200301, 200342, 200351</if_sid>
+    <field name="command" type="pcre2">.</field>
+    <description>sudo, doas and pkexec: all commands that they have run.</description>
   </rule>
 </group>

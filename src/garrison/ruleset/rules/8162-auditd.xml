@@ -156,6 +156,27 @@
     <description>auditd: a further record of the event $(audit.id).</description>
   </rule>
 
+  <rule id="207506" level="3">
+    <if_sid>202112, 202114</if_sid>
+    <match>nametype=CREATE</match>
+    <alias name="created" pattern=" name=\x22([^\x22]*)\x22[^\x22]{0,200}? nametype=CREATE">log</alias>
+    <list field="created" lookup="contains_key_value" check_value="encrypted">etc/lists/starter-linux</list>
+    <throttle timeframe="3600" />
+    <description>auditd: the new file $(created) has a name that ransomware gives.</description>
+    <mitre><id>T1486</id></mitre>
+    <group>audit_watch,</group>
+  </rule>
+
+  <rule id="207507" level="12" frequency="20" timeframe="60">
+    <if_matched_sid>207506</if_matched_sid>
+    <distinct>created</distinct>
+    <throttle timeframe="3600" />
+    <description>auditd: 20 files got the names of encrypted files within a minute.</description>
+    <info type="text">A backup job encrypts each file on its own.</info>
+    <mitre><id>T1486</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
   <rule id="202115" level="8">
     <if_sid>202100</if_sid>
     <field name="audit.type" type="osmatch">^MAC_STATUS$</field>

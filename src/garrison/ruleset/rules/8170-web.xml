@@ -9,6 +9,7 @@
     <decoded_as>web-accesslog</decoded_as>
     <alias name="srcip">remote_addr, remote_ip, remoteIP, remote_host, client_ip, clientip, client, ClientHost, remoteAddr, client_addr, client_address, clientIP, ip, request.remote_ip, source.ip, client.ip</alias>
     <alias name="url">request_uri, requestUri, http_uri, uri, path, request, RequestPath, request.uri, url.original, url.path</alias>
+    <alias name="plain_url" decode="url">url</alias>
     <alias name="id">status, status_code, statusCode, response_status, response_code, DownstreamStatus, http.response.status_code</alias>
     <alias name="protocol">request_method, method, RequestMethod, request.method, http.request.method</alias>
     <alias name="user_agent">http_user_agent, userAgent, agent, user_agent.original</alias>
@@ -19,7 +20,7 @@
 
   <rule id="201001" level="7">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)(?:\.|%2e|%252e){2}(?:/|\\|%2f|%5c|%252f|%255c)+(?:\.|%2e|%252e){2}|/etc/(?:passwd|shadow|hosts)\b|(?:win|boot|system)\.ini\b|/proc/self/|%2fetc%2f(?:passwd|shadow)|169\.254\.169\.254(?:/|%2f)|metadata\.google\.internal</url>
+    <field name="plain_url" type="pcre2">(?i)(?:\.|\xc0\xae){2};?(?:[/\\]|\xc0\xaf)+(?:\.|\xc0\xae){2}|/etc/(?:passwd|shadow|hosts)\b|(?:win|boot|system)\.ini\b|/proc/self/|169\.254\.169\.254/|metadata\.google\.internal|=file:///</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to read files outside the site.</description>
     <mitre>
@@ -31,7 +32,7 @@
 
   <rule id="201002" level="7">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)union(?:[\s+]|%20|%09|%0a|/\*.*?\*/|%2f%2a)+(?:all(?:[\s+]|%20)+)?select|(?:'|%27|%22)(?:[\s+]|%20)*(?:or|and)(?:[\s+]|%20)+\S{0,32}?(?:=|%3d|like)|\d(?:[\s+]|%20)+(?:or|and)(?:[\s+]|%20)+\d+(?:=|%3d)\d|(?:;|%3b)(?:[\s+]|%20)*drop(?:[\s+]|%20)+table|information_schema|(?:'|%27)(?:\)|%29|[\s+]|%20)*(?:--(?:[\s+\x26-]|%20|$)|order(?:[\s+]|%20)+by)|xp_cmdshell|(?:sleep|benchmark|pg_sleep|extractvalue|updatexml)(?:\(|%28)|waitfor(?:[\s+]|%20)+delay</url>
+    <field name="plain_url" type="pcre2">(?i)union(?:[\s\xa0(]|/\*.{0,32}?\*/|/\*!\d*|\*/)+(?:(?:all|distinct)(?:[\s\xa0(]|/\*\*/)+)?select|['"]\)*(?:\s|/\*\*/)*(?:or|and)(?:[\s(]|/\*\*/)+\S{0,32}? ?(?:=|like\b)|\d\)*(?:\s|/\*\*/)+(?:or|and)(?:\s|/\*\*/)+\d+ ?= ?\d|;\s*drop\s+table|information_schema|'[)\s]*(?:--(?:[\s\x26-]|$)|order\s+by)|xp_cmdshell|\b(?:sleep|benchmark|pg_sleep|extractvalue|updatexml|load_file)\(|waitfor\s+delay|\binto\s+(?:out|dump)file|\[\$(?:ne|where|regex)\]=</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to inject SQL.</description>
     <mitre>
@@ -42,7 +43,7 @@
 
   <rule id="201003" level="7">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)(?:\x3c|%3c|%253c)(?:[\s+]|%20)*/?(?:script|svg|img|iframe|body|object)|javascript(?::|%3a)|on(?:error|load|mouseover)(?:=|%3d)|document(?:\.|%2e)cookie</url>
+    <field name="plain_url" type="pcre2">(?i)(?:\x3c|\x26lt;|\x26#(?:60|x3c);?|\\u003c)\s*/?(?:script|svg|img|iframe|body|object)|javascript:|\bon(?:error|load|mouseover|focus|toggle)=|document\.cookie</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to inject a script.</description>
     <mitre>
@@ -65,7 +66,7 @@
 
   <rule id="201005" level="8">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)(?:[;|`]|%3b|%7c|%60|\$\(|%24%28|%0a)(?:[\s+]|%20)*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping)(?:[\s+;|&)]|%20|%3b|$)|php(?:://|%3a%2f%2f)(?:input|filter)|auto_prepend_file|[?\x26](?:cmd|exec|command)=(?:whoami|id|uname|cat|ls|wget|curl)(?:[\s+;\x26]|%20|$)|invokefunction|class\.module\.classLoader|java\.lang\.Runtime|allow_url_include|data:[^,]{0,32};base64</url>
+    <field name="plain_url" type="pcre2">(?i)(?:[;|`\n]|\x26\x26|\$\()\s*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping|sleep|nslookup|python3?|perl)(?:[\s;|\x26)`]|\$\{?IFS|$)|\$\{IFS\}|php://(?:input|filter)|expect://|auto_prepend_file|[?\x26](?:cmd|exec|command)=(?:whoami|id|uname|cat|ls|wget|curl)(?:[\s;\x26]|$)|invokefunction|class\.module\.classLoader|java\.lang\.Runtime|allow_url_include|data:[^,]{0,32};base64|\x3c\?php|\b(?:system|passthru|shell_exec)\(|\{\{[^}]{0,64}(?:__\w+__|\d\*\d)|\$\{\d+\*\d+\}</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to run a command.</description>
     <mitre>
@@ -83,18 +84,18 @@
     <mitre>
       <id>T1595.002</id>
     </mitre>
-    <group>recon,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
+    <group>web_probe,recon,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
   <rule id="201007" level="6">
     <if_sid>201000</if_sid>
-    <field name="user_agent" type="pcre2">(?i)sqlmap|fuzz faster|wfuzz|dirsearch|commix|whatweb|netsparker|nikto|nmap scripting|masscan|zgrab|gobuster|dirbuster|feroxbuster|wpscan|nuclei|acunetix|nessus|openvas|havij|arachni|hydra</field>
+    <list field="user_agent" lookup="contains_key_value" check_value="scanner">etc/lists/starter-linux</list>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) uses an attacker's tool ($(user_agent)).</description>
     <mitre>
       <id>T1595.002</id>
     </mitre>
-    <group>recon,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
+    <group>web_probe,recon,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
   <!-- Start pages and static files answer any query with 200, so their status says nothing about the attack. -->
@@ -233,7 +234,7 @@
     <mitre>
       <id>T1505.003</id>
     </mitre>
-    <group>attack,web_shell,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
+    <group>web_probe,attack,web_shell,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
   <rule id="201012" level="10">
@@ -245,6 +246,42 @@
       <id>T1505.003</id>
     </mitre>
     <group>attack,web_shell,web_attack_success,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="207511" level="10">
+    <if_sid>201000</if_sid>
+    <id>^2</id>
+    <field name="plain_url" type="pcre2">(?i)^[^?]*/(?:uploads?|userfiles|attachments|avatars|te?mp|\.\w[\w-]*)/[^?]*\.(?:php\d?|phtml|phar|jspx?|aspx?|ashx|cfm|cgi)\?.</field>
+    <throttle timeframe="3600" series="web-shell">srcip, site?</throttle>
+    <description>Web attack: the server ran a script in a folder for uploads, with arguments from $(srcip).</description>
+    <info type="text">An application keeps a script of its own in such a folder.</info>
+    <mitre><id>T1505.003</id></mitre>
+    <group>attack,web_shell,web_attack_success,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <!-- The second half has the usual first commands in Base64, alone and as the start of a JSON array. -->
+  <rule id="207512" level="10">
+    <if_sid>201000</if_sid>
+    <id>^2</id>
+    <field name="plain_url" type="pcre2">\.(?:php\d?|phtml|phar|jspx?|aspx?|ashx|cfm|cgi)\?(?:.*\x26)?\w{1,32}=(?:(?:whoami|ifconfig|ipconfig|systeminfo|uname -\w+|ls -[la]+|ps (?:aux|-ef)|ip a(?:ddr)?|netstat -\w+|net user|sudo -l|cat /\S+|cmd /c .|(?:ba)?sh -[ci] .|(?:wget|curl) https?://\S+)(?:[\s;|\x26]|$)|(?:WyJ(?:3aG9hbWki|pZCJd|jYXQi|scyI|1bmFtZSI|wd2Qi|3Z2V0|jdXJs|iYXNo)|d2hvYW1p|Y2F0IC9|dW5hbWUg|bHMgLWw|L2Jpbi9[iz]|YmFzaCAt))</field>
+    <throttle timeframe="3600" series="web-shell">srcip, site?</throttle>
+    <description>Web attack: the server answered a request of $(srcip) that passes a shell command to a script.</description>
+    <info type="text">Somebody searches the site for the name of a command.</info>
+    <mitre><id>T1505.003</id><id>T1059.004</id></mitre>
+    <group>attack,web_shell,web_attack_success,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <!-- A probe gets one of the rules above, so the count of refusals never sees it. -->
+  <rule id="207513" level="10" frequency="12" timeframe="120">
+    <if_sid>201006, 201007, 201011</if_sid>
+    <if_matched_group>web_probe</if_matched_group>
+    <same_srcip />
+    <distinct>url</distinct>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
+    <description>Web attack: $(srcip) scans for paths: 12 different probes within two minutes.</description>
+    <info type="text">A scanner of your own tests the site.</info>
+    <mitre><id>T1595.003</id></mitre>
+    <group>web_scan,recon,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
   <!-- Browsers open spare connections and let them time out. -->
@@ -377,6 +414,14 @@
     <if_sid>201101</if_sid>
     <regex type="pcre2">^(?:\[[^\]]*\] )+(?:AH00128: )?File does not exist: </regex>
     <description>Apache: a file is not there; the access log counts it.</description>
+  </rule>
+
+  <rule id="207514" level="2">
+    <if_sid>201101</if_sid>
+    <match>not found or unable to stat</match>
+    <description>Apache: $(srcip) asked for a script that is not there.</description>
+    <mitre><id>T1595.003</id></mitre>
+    <group>apache_denied,</group>
   </rule>
 </group>
 

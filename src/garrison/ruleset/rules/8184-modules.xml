@@ -105,6 +105,33 @@
     <group>syscheck_many,syscheck_file,pci_dss_11.5,nist_800_53_SI.7,</group>
   </rule>
 
+  <rule id="207508" level="6">
+    <if_sid>203002</if_sid>
+    <list field="file" lookup="contains_key_value" check_value="encrypted">etc/lists/starter-linux</list>
+    <description>The new file $(file) has a name that ransomware gives.</description>
+    <info type="text">A backup job or a user encrypts a file.</info>
+    <mitre><id>T1486</id></mitre>
+  </rule>
+
+  <rule id="207509" level="12" frequency="20" timeframe="60">
+    <if_matched_sid>207508</if_matched_sid>
+    <throttle timeframe="3600" />
+    <description>20 new files got the names of encrypted files within a minute.</description>
+    <info type="text">A backup job encrypts each file on its own.</info>
+    <mitre><id>T1486</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="207510" level="10">
+    <if_sid>203002</if_sid>
+    <field name="file" type="pcre2">(?i)[/\\][^/\\]{0,20}(?:how[ _-]?to[ _-]?(?:decrypt|recover|restore)[ _-]?(?:my|your)?[ _-]?(?:files|data)|(?:decrypt|restore|recover)[ _-]?(?:my|your)[ _-]?files|ransom[ _-]?note|read[ _-]?me[ _-]?(?:for|to)[ _-]?decrypt)[^/\\]{0,20}\.(?:txt|html?|hta)$</field>
+    <throttle timeframe="3600" />
+    <description>The new file $(file) is named like a ransom note.</description>
+    <info type="text">A manual of a backup product has such a name.</info>
+    <mitre><id>T1486</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
   <rule id="202998" level="1" accuracy="0" noalert="1">
     <category>ossec</category>
     <decoded_as>syscheck_registry_value_modified</decoded_as>

@@ -189,6 +189,7 @@
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4719$|^4715$|^4817$|^4906$|^4912$</field>
     <options>no_full_log</options>
+    <throttle timeframe="3600">win.system.eventID, srcuser?, win.eventdata.auditPolicyChanges?, win.system.computer?</throttle>
     <description>Windows: the audit policy was changed.</description>
     <info type="text">A group policy applies a new audit policy.</info>
     <mitre>

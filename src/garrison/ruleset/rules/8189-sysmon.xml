@@ -223,7 +223,7 @@
 
   <rule id="203203" level="7">
     <if_sid>206407</if_sid>
-    <regex type="pcre2">(?i)"(?:details|newValue)":"(?:[^"\\]|\\.)*?(?:\b(?:powershell|pwsh|mshta|[wc]script)\b|\.(?:vb[se]|jse?|ps1|hta|bat)\b|\\\\(?:Users\\+Public|PerfLogs|Windows\\+Tasks)\\|\\\\AppData\\+Roaming\\+[^\\]+\.exe)|\\Run\\+[^"]*","details":"(?:[^"\\]|\\.)*?\\\\Temp\\|"(?:image|processName)":"[^"]*\\(?:reg|powershell|pwsh|mshta|[wc]script|winword|excel)\.exe"</regex>
+    <regex type="pcre2">(?i)"(?:details|newValue)":"(?:[^"\\]|\\.)*?(?:\b(?:powershell|pwsh|mshta|[wc]script)\b|\.(?:vb[se]|jse?|ps1|hta|bat)\b|\\\\(?:Users\\+Public|PerfLogs|Windows\\+Tasks)\\|\\\\AppData\\+Roaming\\+[^\\]+\.exe)|\\Run\\+[^"]*","details":"(?:[^"\\]|\\.)*?\\\\Temp\\|"(?:image|processName)":"[^"]*\\(?:(?:reg|powershell|pwsh|mshta|[wc]script|winword|excel)\.exe"|Users\\+Public\\)</regex>
     <throttle timeframe="3600">registry_key, win.eventdata.registry_data?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(image) set an autostart entry by a script, for a script, or for a file in a shared folder: $(registry_key).</description>

@@ -79,9 +79,9 @@
   </rule>
 
   <rule id="204208" level="12">
-    <if_sid>204200</if_sid>
-    <action type="osmatch">^StopLogging$|^DeleteResolverQueryLogConfig$|^DisableMacie$|^StopEventDataStoreIngestion$|^CloseAccount$|^DeleteTrail$|^DeleteFlowLogs$|^DeleteDetector$|^DisableSecurityHub$|^StopConfigurationRecorder$|^DeleteConfigurationRecorder$|^DeleteEventDataStore$|^LeaveOrganization$|^DeleteDeliveryChannel$|^StopActivityStream$|^DeleteModelInvocationLoggingConfiguration$</action>
-    <description>CloudTrail: $(srcuser) disabled logging or threat detection: $(action).</description>
+    <if_sid>204200, 204205</if_sid>
+    <action type="osmatch">^StopLogging$|^DeleteResolverQueryLogConfig$|^DisableMacie$|^StopEventDataStoreIngestion$|^CloseAccount$|^DeleteTrail$|^DeleteFlowLogs$|^DeleteDetector$|^DisableSecurityHub$|^StopConfigurationRecorder$|^DeleteConfigurationRecorder$|^DeleteEventDataStore$|^LeaveOrganization$|^DeleteDeliveryChannel$|^StopActivityStream$|^ModifyActivityStream$|^DeleteModelInvocationLoggingConfiguration$</action>
+    <description>CloudTrail: $(srcuser) disabled logging or threat detection, or tried to: $(action).</description>
     <mitre><id>T1562.008</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
   </rule>
@@ -155,11 +155,11 @@
   </rule>
 
   <rule id="204301" level="6">
-    <if_sid>204200</if_sid>
+    <if_sid>204200, 204205</if_sid>
     <field name="service" type="pcre2">^(?:cloudtrail|guardduty|securityhub|securitylake|config|macie2|inspector2|access-analyzer|detective|wafv2|waf|shield|network-firewall|monitoring|events|bedrock)\.</field>
     <action type="pcre2">^(?:Delete|Disable|BatchDisable|Disassociate|Stop|Update|Archive|BatchUpdateFindings|Create(?:IPSet|Filter))</action>
-    <throttle timeframe="3600">srcuser, action, srcip?, account?, region?, resource?</throttle>
-    <description>CloudTrail: $(srcuser) changed monitoring or a protection: $(action).</description>
+    <throttle timeframe="3600">srcuser, action, status?, srcip?, account?, region?, resource?</throttle>
+    <description>CloudTrail: $(srcuser) changed monitoring or a protection, or tried to: $(action).</description>
     <mitre><id>T1562.001</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>

@@ -262,24 +262,26 @@
 <group name="cloud,google_workspace,">
   <rule id="205300" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
-    <field name="id.applicationName" type="pcre2">.</field>
-    <alias name="action">events.name, event.name, name</alias>
+    <match>"applicationName"|"gworkspace"</match>
+    <regex type="pcre2">"id": ?\{[^{}]*"applicationName"|"id\.applicationName"|"gworkspace": ?\{</regex>
+    <alias name="action">events.name, event.name, name, gworkspace.eventname</alias>
     <alias name="events">action</alias>
-    <alias name="srcip">ipAddress</alias>
-    <alias name="srcuser">actor.email, actor.key, actor.profileId</alias>
-    <description>Google Workspace: all activities from the Reports API.</description>
+    <alias name="srcip">ipAddress, gcp.jsonPayload.ipAddress, jsonPayload.ipAddress</alias>
+    <alias name="srcuser">actor.email, actor.key, actor.profileId, gcp.jsonPayload.actor.email, jsonPayload.actor.email, user</alias>
+    <description>Google Workspace: all activities from the Reports API, plain or inside the record of a collector.</description>
   </rule>
 
   <rule id="205301" level="0" noalert="1">
     <if_sid>205200</if_sid>
     <field name="service" type="osmatch">^admin.googleapis.com$|^login.googleapis.com$|^cloudidentity.googleapis.com$|^oauth2.googleapis.com$</field>
     <alias name="events">gcp.protoPayload.metadata.event, protoPayload.metadata.event</alias>
+    <alias name="events" pattern="\.(\w+)$">action</alias>
     <description>Google Workspace: all activities from Cloud Logging.</description>
   </rule>
 
   <rule id="205302" level="5">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")login_failure\b</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")login[_ ]?failure\b</field>
     <alias name="dstuser">srcuser</alias>
     <throttle timeframe="3600">srcip, dstuser?</throttle>
     <description>Google Workspace: login of $(dstuser) failed from $(srcip).</description>
@@ -289,7 +291,7 @@
 
   <rule id="205303" level="2">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")login_success\b</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")login[_ ]?success\b</field>
     <alias name="dstuser">srcuser</alias>
     <description>Google Workspace: $(dstuser) logged in from $(srcip).</description>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -305,7 +307,7 @@
 
   <rule id="205305" level="10">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:suspicious_(?:login|programmatic)|account_disabled_|gov_attack_warning|user_signed_out_due_to_suspicious|risky_sensitive_action_blocked|DEVICE_COMPROMISED|SUSPICIOUS_ACTIVITY)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:suspicious[_ ]?(?:login|programmatic)|account[_ ]?disabled[_ ]?|gov[_ ]?attack[_ ]?warning|user[_ ]?signed[_ ]?out[_ ]?due[_ ]?to[_ ]?suspicious|risky[_ ]?sensitive[_ ]?action[_ ]?blocked|DEVICE[_ ]?COMPROMISED|SUSPICIOUS[_ ]?ACTIVITY)</field>
     <description>Google Workspace: Google reports an attack on an account: $(action).</description>
     <mitre><id>T1078.004</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -313,7 +315,7 @@
 
   <rule id="205306" level="8">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:2sv_disable|titanium_unenroll|TURN_OFF_2_STEP|UNENROLL_USER_FROM_|GENERATE_2SV_SCRATCH|REVOKE_SECURITY_KEY|USER_PUT_IN_TWO_STEP_VERIFICATION_GRACE)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:2sv[_ ]?disable|titanium[_ ]?unenroll|TURN[_ ]?OFF[_ ]?2[_ ]?STEP|UNENROLL[_ ]?USER[_ ]?FROM[_ ]?|GENERATE[_ ]?2SV[_ ]?SCRATCH|REVOKE[_ ]?SECURITY[_ ]?KEY|USER[_ ]?PUT[_ ]?IN[_ ]?TWO[_ ]?STEP[_ ]?VERIFICATION[_ ]?GRACE)</field>
     <description>Google Workspace: $(srcuser) removed or bypassed a second factor: $(action).</description>
     <mitre><id>T1556.006</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -321,7 +323,7 @@
 
   <rule id="205307" level="10">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:GRANT_(?:DELEGATED_)?ADMIN_PRIVILEGE|ASSIGN_ROLE|AUTHORIZE_API_CLIENT_ACCESS)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:GRANT[_ ]?(?:DELEGATED[_ ]?)?ADMIN[_ ]?PRIVILEGE|ASSIGN[_ ]?ROLE|AUTHORIZE[_ ]?API[_ ]?CLIENT[_ ]?ACCESS)</field>
     <description>Google Workspace: $(srcuser) granted administrator rights or access to all accounts: $(action).</description>
     <mitre><id>T1098.003</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -329,7 +331,7 @@
 
   <rule id="205308" level="9">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:(?:ENFORCE|ALLOW)_STRONG_AUTHENTICATION|CHANGE_(?:ALLOWED_)?TWO_STEP_VERIFICATION|TOGGLE_(?:SSO_ENABLED|CAA_ENABLEMENT|ALLOW_ADMIN_PASSWORD)|CHANGE_SSO_SETTINGS|\w*SSO_PROFILE_|CHANGE_CAA_APP|WEAK_PROGRAMMATIC_LOGIN|CHANGE_SESSION_LENGTH|SESSION_CONTROL_SETTINGS|CHANGE_PASSWORD_M(?:IN|AX)_LENGTH|(?:DELETE|UPDATE)_RULE|DELETE_ALERT|SYSTEM_DEFINED_RULE_UPDATED|(?:ALERT|RULE)_(?:STATUS|RECEIVERS|ACTIONS)_CHANGED|CHANGE_(?:ALERT|RULE)_CRITERIA|UNBLOCK_ALL_THIRD_PARTY|ALLOW_SERVICE_FOR_OAUTH2|TOGGLE_OAUTH_ACCESS|ENABLE_API_ACCESS)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:(?:ENFORCE|ALLOW)[_ ]?STRONG[_ ]?AUTHENTICATION|CHANGE[_ ]?(?:ALLOWED[_ ]?)?TWO[_ ]?STEP[_ ]?VERIFICATION|TOGGLE[_ ]?(?:SSO[_ ]?ENABLED|CAA[_ ]?ENABLEMENT|ALLOW[_ ]?ADMIN[_ ]?PASSWORD)|CHANGE[_ ]?SSO[_ ]?SETTINGS|\w*SSO[_ ]?PROFILE[_ ]?|CHANGE[_ ]?CAA[_ ]?APP|WEAK[_ ]?PROGRAMMATIC[_ ]?LOGIN|CHANGE[_ ]?SESSION[_ ]?LENGTH|SESSION[_ ]?CONTROL[_ ]?SETTINGS|CHANGE[_ ]?PASSWORD[_ ]?M(?:IN|AX)[_ ]?LENGTH|(?:DELETE|UPDATE)[_ ]?RULE|DELETE[_ ]?ALERT|SYSTEM[_ ]?DEFINED[_ ]?RULE[_ ]?UPDATED|(?:ALERT|RULE)[_ ]?(?:STATUS|RECEIVERS|ACTIONS)[_ ]?CHANGED|CHANGE[_ ]?(?:ALERT|RULE)[_ ]?CRITERIA|UNBLOCK[_ ]?ALL[_ ]?THIRD[_ ]?PARTY|ALLOW[_ ]?SERVICE[_ ]?FOR[_ ]?OAUTH2|TOGGLE[_ ]?OAUTH[_ ]?ACCESS|ENABLE[_ ]?API[_ ]?ACCESS)</field>
     <description>Google Workspace: $(srcuser) changed a protection of logins or an alert: $(action).</description>
     <mitre><id>T1556</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -337,7 +339,7 @@
 
   <rule id="205309" level="9">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:email_forwarding_out_of_domain|CREATE_EMAIL_MONITOR|REQUEST_MAILBOX_DUMP|CREATE_DATA_TRANSFER_REQUEST|CUSTOMER_TAKEOUT_CREATED|(?:STARTED|SCHEDULED|DOWNLOADED)_USER_TAKEOUT|create_export_begin|export_file_download)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:email[_ ]?forwarding[_ ]?out[_ ]?of[_ ]?domain|CREATE[_ ]?EMAIL[_ ]?MONITOR|REQUEST[_ ]?MAILBOX[_ ]?DUMP|CREATE[_ ]?DATA[_ ]?TRANSFER[_ ]?REQUEST|CUSTOMER[_ ]?TAKEOUT[_ ]?CREATED|(?:STARTED|SCHEDULED|DOWNLOADED)[_ ]?USER[_ ]?TAKEOUT|create[_ ]?export[_ ]?begin|export[_ ]?file[_ ]?download)</field>
     <description>Google Workspace: $(srcuser) forwards or exports the data of an account: $(action).</description>
     <mitre><id>T1114.003</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -345,7 +347,7 @@
 
   <rule id="205310" level="7">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:CREATE_ROLE|UPDATE_ROLE|ADD_PRIVILEGE|ADD_TRUSTED_DOMAINS|ADD_SECONDARY_DOMAIN|ADD_DOMAIN_ALIAS|(?:MULTIPLE_)?ADD_TO_(?:TRUSTED|CAA_EXEMPT)_|TRUST_DOMAIN_OWNED|REMOVE_FROM_BLOCKED_OAUTH2_APPS|ADD_APPLICATION|CHANGE_PRIMARY_DOMAIN|UPDATE_DOMAIN_\w+_EMAIL|(?:CREATE|CHANGE|DELETE)_GMAIL_SETTING|CHANGE_EMAIL_SETTING|CHANGE_DOCS_SETTING|TRANSFER_DOCUMENT_OWNERSHIP)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:CREATE[_ ]?ROLE|UPDATE[_ ]?ROLE|ADD[_ ]?PRIVILEGE|ADD[_ ]?TRUSTED[_ ]?DOMAINS|ADD[_ ]?SECONDARY[_ ]?DOMAIN|ADD[_ ]?DOMAIN[_ ]?ALIAS|(?:MULTIPLE[_ ]?)?ADD[_ ]?TO[_ ]?(?:TRUSTED|CAA[_ ]?EXEMPT)[_ ]?|TRUST[_ ]?DOMAIN[_ ]?OWNED|REMOVE[_ ]?FROM[_ ]?BLOCKED[_ ]?OAUTH2[_ ]?APPS|ADD[_ ]?APPLICATION|CHANGE[_ ]?PRIMARY[_ ]?DOMAIN|UPDATE[_ ]?DOMAIN[_ ]?\w+[_ ]?EMAIL|(?:CREATE|CHANGE|DELETE)[_ ]?GMAIL[_ ]?SETTING|CHANGE[_ ]?EMAIL[_ ]?SETTING|CHANGE[_ ]?DOCS[_ ]?SETTING|TRANSFER[_ ]?DOCUMENT[_ ]?OWNERSHIP)</field>
     <description>Google Workspace: $(srcuser) changed roles, trusted parties, mail routes or sharing: $(action).</description>
     <mitre><id>T1484</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -353,7 +355,7 @@
 
   <rule id="205311" level="5">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:(?:CREATE|DELETE|UNDELETE|SUSPEND|UNSUSPEND)_USER\b|CHANGE_PASSWORD\b|(?:ADD|CHANGE)_RECOVERY_|recovery_(?:email|phone|secret_qa)_edit|REVOKE_ADMIN_PRIVILEGE|UNASSIGN_ROLE|DELETE_ROLE|REMOVE_PRIVILEGE|DELETE_GROUP\b|DOWNLOAD_USERLIST|REMOVE_APPLICATION|risky_sensitive_action_allowed)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:(?:CREATE|DELETE|UNDELETE|SUSPEND|UNSUSPEND)[_ ]?USER\b|CHANGE[_ ]?PASSWORD\b|(?:ADD|CHANGE)[_ ]?RECOVERY[_ ]?|recovery[_ ]?(?:email|phone|secret[_ ]?qa)[_ ]?edit|REVOKE[_ ]?ADMIN[_ ]?PRIVILEGE|UNASSIGN[_ ]?ROLE|DELETE[_ ]?ROLE|REMOVE[_ ]?PRIVILEGE|DELETE[_ ]?GROUP\b|DOWNLOAD[_ ]?USERLIST|REMOVE[_ ]?APPLICATION|risky[_ ]?sensitive[_ ]?action[_ ]?allowed)</field>
     <description>Google Workspace: $(srcuser) changed an account, its password or its recovery: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -361,7 +363,7 @@
 
   <rule id="205312" level="7">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:(?:CHANGE|CREATE|DELETE)_APPLICATION_SETTING|CHANGE_GROUP_SETTING|change_acl_permission|change_basic_setting)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:(?:CHANGE|CREATE|DELETE)[_ ]?APPLICATION[_ ]?SETTING|CHANGE[_ ]?GROUP[_ ]?SETTING|change[_ ]?acl[_ ]?permission|change[_ ]?basic[_ ]?setting)</field>
     <regex type="pcre2">(?i)Password Management|less secure|spoof|phishing|malware|attachment safety|sandbox|forwarding|delegation|Marketplace|allowlist|allow_external_members|ANYONE_CAN_|Advanced Protection|SHARING_OUTSIDE|data sharing</regex>
     <description>Google Workspace: $(srcuser) changed a setting that protects mail, passwords or groups.</description>
     <mitre><id>T1562.001</id></mitre>
@@ -370,7 +372,7 @@
 
   <rule id="205313" level="6">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")authorize\b</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")authorize\b</field>
     <regex type="pcre2">https://mail\.google\.com/|googleapis\.com/auth/(?:gmail\.(?:readonly|modify|send|settings)|drive(?:\.readonly)?"|admin\.directory|ediscovery)</regex>
     <throttle timeframe="3600">srcuser, events</throttle>
     <description>Google Workspace: $(srcuser) granted an application access to mail, files or the directory.</description>
@@ -380,7 +382,7 @@
 
   <rule id="205314" level="6">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:change_document_(?:visibility|access_scope)|change_user_access|change_acl_editors)</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:change[_ ]?document[_ ]?(?:visibility|access[_ ]?scope)|change[_ ]?user[_ ]?access|change[_ ]?acl[_ ]?editors)</field>
     <regex type="pcre2">"(?:new_value|visibility)"(?:, ?"(?:multiV|v)alue")?: ?\[?"(?:people_with_link|public_on_the_web)"|"visibility_change"(?:, ?"value")?: ?"external"</regex>
     <description>Google Workspace: $(srcuser) shared a file outside of the organization.</description>
     <mitre><id>T1567</id></mitre>
@@ -396,7 +398,7 @@
 
   <rule id="205316" level="2">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">(?:^|ame":\t")(?:download|delete|trash)\b</field>
+    <field name="events" type="pcre2">(?i)(?:^|ame":\t")(?:download|delete|trash)\b</field>
     <description>Google Workspace: $(srcuser) downloaded or deleted a file.</description>
   </rule>
 
@@ -410,7 +412,7 @@
 
   <rule id="205318" level="2">
     <if_sid>205300, 205301</if_sid>
-    <field name="events" type="pcre2">.</field>
+    <field name="events" type="pcre2">(?i).</field>
     <description>Google Workspace: routine work of $(srcuser): $(action).</description>
   </rule>
 </group>

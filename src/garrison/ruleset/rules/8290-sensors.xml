@@ -179,3 +179,53 @@
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>
+
+<!-- The answers of scripts in `integration`, which look a hash or an address of an alert up. -->
+<group name="lookups,">
+  <rule id="207520" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <field name="integration" type="pcre2">(?i)virustotal|maltiverse|misp|abuseipdb</field>
+    <alias name="file">virustotal.source.file, misp.source.file</alias>
+    <alias name="srcip">abuseipdb.source.srcip</alias>
+    <description>Lookups: all answers.</description>
+  </rule>
+
+  <rule id="207521" level="12">
+    <if_sid>207520</if_sid>
+    <field name="virustotal.malicious" type="osmatch">^1$</field>
+    <description>VirusTotal: $(virustotal.positives) engines call $(file) malicious.</description>
+    <info type="text">Several engines also flag tools for administration.</info>
+    <mitre><id>T1204.002</id></mitre>
+    <group>malware,attack,pci_dss_5.1,nist_800_53_SI.3,</group>
+  </rule>
+
+  <rule id="207522" level="7">
+    <if_sid>207521</if_sid>
+    <field name="virustotal.positives" type="osmatch">^1$|^2$</field>
+    <description>VirusTotal: only $(virustotal.positives) of its engines flag $(file).</description>
+    <info type="text">Single engines often flag harmless programs.</info>
+    <mitre><id>T1204.002</id></mitre>
+    <group>malware,attack,pci_dss_5.1,nist_800_53_SI.3,</group>
+  </rule>
+
+  <rule id="207523" level="10">
+    <if_sid>207520</if_sid>
+    <regex type="pcre2">"confidence": ?"(?:Low|Medium|High)"|"misp": ?\{[^{}]*"(?:event_id|value)"|"abuse_confidence_score": ?"?(?:[5-9]\d|100)\b</regex>
+    <alias name="indicator">threat.indicator.name, misp.value, srcip</alias>
+    <throttle timeframe="3600">indicator</throttle>
+    <description>$(integration) lists $(indicator) as a threat.</description>
+    <info type="text">Lists also name scanners, shared hosts and addresses that have changed hands.</info>
+    <mitre><id>T1071</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="207524" level="5">
+    <if_sid>207520</if_sid>
+    <regex type="pcre2">"error": ?["\d]</regex>
+    <throttle timeframe="3600">integration</throttle>
+    <description>$(integration): a lookup failed, so files or addresses stay unchecked.</description>
+    <info type="text">The key is wrong, or its quota is used up.</info>
+    <mitre><id>T1562.006</id></mitre>
+    <group>service_availability,</group>
+  </rule>
+</group>
