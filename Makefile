@@ -20,7 +20,7 @@ REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages checksums test-packages soak
 .PHONY: docs reference pictures
-.PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos equivalence losses check format deps lock clean bench-analysis bench-memory bench-sharing bench-shippers bench-sigma bench-history bench-release fuzz
+.PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos equivalence losses check format deps lock clean bench-analysis bench-detection bench-memory bench-sharing bench-shippers bench-sigma bench-history bench-release fuzz
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
@@ -38,6 +38,7 @@ help:
 	@echo "make check         format, lint and strict types of Python and Rust, then make fuzz and make test-full"
 	@echo "make fuzz          the parsers of the native core under cargo fuzz; FUZZ_S=1200 runs each for 20 minutes"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
+	@echo "make bench-detection  how many recorded attacks the starter rules find, beside the stock rules and SigmaHQ's"
 	@echo "make bench-memory  1,000 slow attacks in 10 million events of 10,000 agents: all found, and in how much memory"
 	@echo "make bench-sharing what the shared detection and the copies of alerts cost, on 1, 3 and 6 real nodes"
 	@echo "make bench-shippers   the CPU of a line over OTLP beside that of an event of an agent"
@@ -110,6 +111,9 @@ fuzz:
 
 bench-analysis: .venv/.installed
 	@$(PYTHON) -m benchmarks.analysis
+
+bench-detection: .venv/.installed
+	@$(PYTHON) -m benchmarks.detection
 
 bench-memory: .venv/.installed
 	@$(PYTHON) -m benchmarks.detection_memory

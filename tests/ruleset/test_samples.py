@@ -176,3 +176,9 @@ def test_every_group_list_in_the_bundled_rule_files_ends_with_a_comma() -> None:
         text = path.read_text("utf-8")
         lists = re.findall(r'<group name="([^"]*)">', text) + re.findall(r"<group>([^<]*)</group>", text)
         assert [found for found in lists if not re.fullmatch(r"(?:[A-Za-z0-9_.-]+,)+", found)] == []
+
+
+def test_every_windows_rule_that_asks_for_a_look_has_a_technique_and_names_its_ordinary_cause() -> None:
+    rules = [rule.info for rule in starter_program().rules if b"windows" in rule.info.groups]
+    assert len(rules) > 200
+    assert [info.id for info in rules if info.level >= 7 and not (info.mitre and info.info)] == []

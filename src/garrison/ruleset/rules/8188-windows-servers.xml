@@ -24,7 +24,7 @@
     <if_sid>206301</if_sid>
     <field name="win.system.eventID" type="osmatch">^18456$|^18470$|^18486$|^18487$|^18488$</field>
     <alias name="dstuser" pattern="^([^,]{1,128}),">win.eventdata.data</alias>
-    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>SQL Server: a login of $(dstuser) failed from $(srcip).</description>
     <info type="text">A user mistypes, or an application has an old password.</info>
@@ -37,7 +37,7 @@
     <field name="win.system.eventID" type="osmatch">^33205$</field>
     <field name="win.eventdata.data" type="pcre2">action_id:LGIF</field>
     <alias name="dstuser" pattern="^Login failed for user '([^']{1,128})'">statement</alias>
-    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>SQL Server: its audit saw a failed login of $(dstuser) from $(srcip).</description>
     <info type="text">A user mistypes, or an application has an old password.</info>
@@ -229,7 +229,7 @@
   <rule id="206319" level="5">
     <if_sid>206318</if_sid>
     <field name="win.eventdata.payload" type="pcre2">^Failed (?:password|keyboard-interactive\S*) for </field>
-    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>OpenSSH: a login of $(dstuser) failed from $(srcip) on $(win.system.computer).</description>
     <info type="text">A user mistypes.</info>
@@ -250,7 +250,7 @@
   <rule id="206321" level="8">
     <if_sid>206318</if_sid>
     <field name="win.eventdata.payload" type="pcre2">^Disconnecting.*: Too many authentication failures</field>
-    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>OpenSSH: a connection from $(srcip) was closed after too many failed logins on $(win.system.computer).</description>
     <info type="text">A client offers many keys.</info>
