@@ -365,17 +365,21 @@ DOVECOT = (
 NOT_FOUND = '203.0.113.9 - - [25/Nov/2026:10:00:00 +0000] "GET /page HTTP/1.1" 404 12 "-" "Mozilla/5.0"'
 
 
+@pytest.mark.parametrize(("failures", "counts"), [(12, 1), (100, 12)])
+def test_a_brute_force_against_dovecot_gets_only_the_stock_count(failures: int, counts: int) -> None:
+    verdicts = judge(stock_program(), [DOVECOT] * failures)
+    assert [one.rule.id for one in verdicts if one.is_alert and one.level >= 10] == [9751] * counts
+
+
 @pytest.mark.parametrize(
     ("logs", "starter_count", "stock_counts"),
     [
-        ([DOVECOT] * 12, 202343, [9751]),
-        ([DOVECOT] * 100, 202343, [9751] * 12),
         ([NOT_FOUND] * 12, 201023, []),
         ([NOT_FOUND] * 100, 201023, [31151] * 7),
         ([NOT_FOUND.replace("404", "401")] * 14, 201024, [31151]),
         ([GUESS, GUESS.replace("till", "invalid user bob")] * 8, 200110, [5763, 5712]),
     ],
-    ids=["Dovecot 12", "Dovecot 100", "404 12", "404 100", "401", "SSH"],
+    ids=["404 12", "404 100", "401", "SSH"],
 )
 def test_an_earlier_starter_count_joins_the_incident_of_the_stock_count_and_orders_no_response(
     tmp_path: Path, logs: list[str], starter_count: int, stock_counts: list[int]

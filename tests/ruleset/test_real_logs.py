@@ -32,7 +32,7 @@ def test_openssh_sample_log_raises_alerts_for_each_attacker_and_the_successful_l
         200107: 17,  # the first unknown user of an address
         200201: 8,  # with the next one: the first failed password of the other addresses
         200104: 1,
-        200209: 4,  # with the next one: six brute force attacks
+        204900: 4,  # with the next one: six brute force attacks
         200110: 2,
         200109: 2,  # too many failures on one connection, for root and for admin
         200115: 6,  # scanners that have not guessed a password before
@@ -59,7 +59,7 @@ def test_each_attacking_ip_raises_exactly_one_alert_of_level_10_or_higher(name: 
         (b"sshd[9]: Disconnecting: Too many authentication failures for admin [preauth]", [8]),
         (b"su[9]: FAILED SU (to ben) ana on pts/0", [5, 10]),
         (b"su[9]: FAILED su for root by ana", [9]),
-        (b"login[9]: FAILED LOGIN (1) on '/dev/tty1' FOR 'root', Authentication failure", [5]),
+        (b"login[9]: FAILED LOGIN (1) on '/dev/tty1' FOR 'root', Authentication failure", [5, 10]),
         (b"charon[9]: 12[IKE] EAP method EAP_MSCHAPV2 failed for peer ana", [5, 10]),
     ],
 )
@@ -78,7 +78,7 @@ def test_90_invalid_ssh_users_from_one_ip_raise_only_two_alerts() -> None:
 def test_linux_sample_log_raises_the_expected_number_of_alerts_per_rule() -> None:
     assert alerts(judged("Linux_2k.log")) == {
         200201: 48,  # 47 hosts guess SSH passwords, and one local login fails
-        200209: 31,  # 31 of these hosts go on to a brute force
+        204900: 31,  # 31 of these hosts go on to a brute force
         200802: 35,  # 35 hosts open bursts of FTP connections
         200803: 1,  # an anonymous FTP login
         200811: 1,  # with the next one: an attack on klogind

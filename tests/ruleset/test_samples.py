@@ -80,7 +80,7 @@ def test_syslog_header_format_does_not_change_the_matched_rule(form: bytes) -> N
     assert compared > 200
 
 
-@pytest.mark.parametrize("topic", ["auditd", "databases", "mail", "pam", "services", "vpn", "web"])
+@pytest.mark.parametrize("topic", ["auditd", "databases", "mail", "pam", "servers", "services", "vpn", "web"])
 def test_ipv4_mapped_ipv6_address_is_decoded_as_a_plain_ipv4_srcip(topic: str) -> None:
     """Programs write such a client as `::ffff:203.0.113.9`. Searches, lists and firewalls need the plain form."""
     compared = 0
@@ -109,7 +109,7 @@ def compare(sample: dict[str, Any], messages: list[tuple[bytes, bytes]]) -> None
     assert b"$(" not in verdict.description
 
 
-@pytest.mark.parametrize("rule_id", [200123, 200124, 200653, 200656, 202345, 203103, 204207, 204902])
+@pytest.mark.parametrize("rule_id", [200123, 200124, 200653, 200656, 204207, 204902, 207000, 207002])
 def test_a_rule_for_many_values_stays_quiet_if_fewer_values_repeat(rule_id: int) -> None:
     sample = next(param.values[0] for param in samples() if param.values[0]["rule"] == rule_id)
     messages = expanded(sample)

@@ -351,14 +351,16 @@ class TreeBuilder:
                     self._counted_by_site.add(parsed_rule.matched_sid)
         elif parsed_rule.matched_group is not None:
             window = self._create_correlation_window(parsed_rule.id, b"group " + parsed_rule.matched_group)
+            max_copies = max(parsed_rule.frequency or 0, MAX_COPIES)
             if is_starter_ruleset_file(parsed_rule.path):
                 self._starter_windows.add(window)
+                max_copies = 1  # A starter count takes an event once, also from a rule with several parents.
             matches = compile_pattern(parsed_rule.matched_group, OSMATCH).test
             counts_starter = rule.is_starter or self._site_decoders is None
             for groups in filter(matches, self._nodes_by_groups):
                 for node in self._nodes_by_groups[groups]:
                     if (counts_starter or not node.rule.is_starter) and self._links <= MAX_LINKS:
-                        copies = min(self._count_copies(node), max(parsed_rule.frequency or 0, MAX_COPIES))
+                        copies = min(self._count_copies(node), max_copies)
                         self._feeds[node.rule.number] += [window] * copies
                         self._links += copies
         self._searched[rule.number] = window

@@ -88,9 +88,9 @@ def find_failed_test_expectations(compiled_ruleset: Program, test_case: RuleCase
 def _compare_last_verdict(test_case: RuleCase, last: Verdict) -> list[str]:
     compared: list[tuple[str, object, object]] = [
         ("rule", test_case.expected_rule, last.rule.id if last.rule else None),
-        ("program", test_case.expected_program, _read_event_field(last.event, "program_name")),
+        ("program", test_case.expected_program, read_event_field(last.event, "program_name")),
         *(
-            (name, value, _read_event_field(last.event, name))
+            (name, value, read_event_field(last.event, name))
             for name, value in (test_case.expected_fields or {}).items()
         ),
     ]
@@ -101,7 +101,8 @@ def _compare_last_verdict(test_case: RuleCase, last: Verdict) -> list[str]:
     ]
 
 
-def _read_event_field(event: Event, name: str) -> str | None:
+def read_event_field(event: Event, name: str) -> str | None:
+    """Return the value of a field or of a part of the header; None if the event lacks it."""
     named = {
         "log": event.log,
         "program_name": event.program_name,

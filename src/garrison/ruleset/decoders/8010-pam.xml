@@ -49,6 +49,12 @@
   <order>dstuser</order>
 </decoder>
 
+<decoder name="our-pam-failure">
+  <parent>pam</parent>
+  <regex type="pcre2">^(pam_\w+)</regex>
+  <order>login.kind</order>
+</decoder>
+
 <!-- These services pass the name of the login as the remote user. -->
 <decoder name="our-pam-failure">
   <parent>pam</parent>

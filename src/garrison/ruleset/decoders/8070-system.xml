@@ -75,7 +75,7 @@
 
 <!-- Old remote services. -->
 <decoder name="ftpd">
-  <program_name type="pcre2">^(?!vsftpd).*ftpd$</program_name>
+  <program_name type="pcre2">^(?!vsftpd|proftpd).*ftpd$</program_name>
 </decoder>
 
 <decoder name="our-ftpd-connection">

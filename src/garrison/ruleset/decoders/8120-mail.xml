@@ -84,6 +84,12 @@
   <order>dstuser, srcip</order>
 </decoder>
 
+<decoder name="our-dovecot-auth">
+  <parent>dovecot</parent>
+  <regex type="pcre2">^(auth)</regex>
+  <order>login.kind</order>
+</decoder>
+
 <decoder name="our-dovecot-session">
   <parent>dovecot</parent>
   <prematch type="pcre2">^(?:imap|pop3|managesieve|submission|lmtp|lda)\(\D</prematch>

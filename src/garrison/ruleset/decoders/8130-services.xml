@@ -3,7 +3,7 @@
     named[9]: client @0x7f00 203.0.113.9#4000 (example.org): query (cache) 'example.org/A/IN' denied
     unbound[9]: [9:0] info: validation failure example.org. A IN: signature expired from 192.0.2.53
 -->
-<!-- Test lines: recorded from BIND 9.20.30, Samba 4.22.11, vsftpd 3.0.5, Squid 6.13 and fail2ban 1.1.0. -->
+<!-- Test lines: recorded from BIND 9.20.30, Unbound 1.17.1, dnsmasq 2.90, Samba 4.22.11, vsftpd 3.0.5, Squid 6.13 and fail2ban 1.1.0. -->
 
 <decoder name="named">
   <program_name type="pcre2">^named$</program_name>
@@ -37,6 +37,12 @@
   <order>url</order>
 </decoder>
 
+<decoder name="our-named-client">
+  <parent>named</parent>
+  <regex type="pcre2">\): (?:view \S+ )?query: (\S+) \S+ (\S+) </regex>
+  <order>dns.name, dns.type</order>
+</decoder>
+
 <decoder name="our-named-server">
   <parent>named</parent>
   <prematch type="pcre2"> resolving '|transfer of '</prematch>
@@ -55,10 +61,46 @@
   <program_name type="pcre2">^unbound$</program_name>
 </decoder>
 
+<!-- Its own file. -->
+<decoder name="unbound">
+  <prematch type="pcre2">^(?:\[\d+\] )?unbound\[\d+:[0-9a-f]+\] </prematch>
+</decoder>
+
 <decoder name="our-unbound-line">
   <parent>unbound</parent>
-  <regex type="pcre2">^\[\d+:[0-9a-f]+\] ([a-z]+): </regex>
+  <regex type="pcre2">^(?:(?:\[\d+\] )?unbound)?\[\d+:[0-9a-f]+\] ([a-z]+)(?: error)?: </regex>
   <order>severity</order>
+</decoder>
+
+<!-- A query, or its reply. The name loses its last dot, as in the logs of BIND and dnsmasq. -->
+<decoder name="our-unbound-line">
+  <parent>unbound</parent>
+  <regex type="pcre2" offset="after_regex">^(?:::ffff:)?(\d+\.[\d.]+|[0-9a-f]*:[0-9a-f:]+) (\S+?)\.? (\S+) (?:IN|CH|ANY|CLASS\d+)(?: ([A-Z]+))?</regex>
+  <order>srcip, dns.name, dns.type, status</order>
+</decoder>
+
+<!-- The action of a local zone or of a policy zone. -->
+<decoder name="our-unbound-line">
+  <parent>unbound</parent>
+  <regex type="pcre2">^[^@]*? (?|(rpz): applied [^@]*|\S+ (\w+)) (?:::ffff:)?([0-9a-f.:]+)@\d+ (\S+?)\.? (\S+) </regex>
+  <order>action, srcip, dns.name, dns.type</order>
+</decoder>
+
+<!-- dnsmasq with `log-queries`. With `log-queries=extra`, the replies name the client too. -->
+<decoder name="dnsmasq">
+  <program_name type="pcre2">^dnsmasq$</program_name>
+</decoder>
+
+<decoder name="our-dnsmasq-line">
+  <parent>dnsmasq</parent>
+  <regex type="pcre2">^(?:(?:\w+ )?\d+ \S+ )?(query|auth)\[([^\]]+)\] (\S+) from (?:::ffff:)?([0-9a-f.:]+)\s*$</regex>
+  <order>action, dns.type, dns.name, srcip</order>
+</decoder>
+
+<decoder name="our-dnsmasq-line">
+  <parent>dnsmasq</parent>
+  <regex type="pcre2">^(?:(?:\w+ )?\d+ (?:::ffff:)?([0-9a-f.:]+)/\d+ )?(reply|cached|cached-stale|config|/\S+) (?!error )(\S+) is (\S+)</regex>
+  <order>srcip, action, dns.name, dns.answer</order>
 </decoder>
 
 <!-- Samba with `auth_audit:3`. 8100-json.xml reads `auth_json_audit:3`. -->

@@ -18,7 +18,7 @@
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="200202" level="5">
@@ -81,17 +81,6 @@
       <id>T1110</id>
     </mitre>
     <group>too_many_failures,pci_dss_10.2.4,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="200209" level="10" frequency="8" timeframe="120">
-    <if_matched_sid>200201</if_matched_sid>
-    <same_srcip />
-    <throttle timeframe="3600" series="login">srcip</throttle>
-    <description>PAM: brute force: 8 failed authentications from $(srcip) within two minutes.</description>
-    <mitre>
-      <id>T1110</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_10.2.4,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="200210" level="5">

@@ -247,7 +247,7 @@
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="200805" level="2">
@@ -300,7 +300,7 @@
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AC.7,</group>
   </rule>
 </group>
 

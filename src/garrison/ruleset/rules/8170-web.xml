@@ -188,6 +188,37 @@
     <group>authentication_failures,pci_dss_6.5,pci_dss_10.2.4,pci_dss_11.4,nist_800_53_AC.7,</group>
   </rule>
 
+  <!-- The request had credentials: the line names a user, or Caddy lists the header. -->
+  <rule id="207130" level="5">
+    <if_sid>201022</if_sid>
+    <id>^401$</id>
+    <regex type="pcre2">^[^\["]* - [^\s\["-][^\["]* \[|"Authorization": ?\[</regex>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Web access: a login failed from $(srcip).</description>
+    <info type="text">A user mistypes a password, or a script keeps an old token.</info>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="207131" level="2">
+    <if_sid>201022</if_sid>
+    <id>^401$</id>
+    <field name="resp_headers.Www-Authenticate" type="pcre2">.</field>
+    <description>Web access: $(srcip) was asked to log in.</description>
+  </rule>
+
+  <rule id="207132" level="2">
+    <if_sid>201000</if_sid>
+    <field name="user_id" type="pcre2">.</field>
+    <field name="logger" type="pcre2">^http\.log\.access</field>
+    <id>^2|^3</id>
+    <alias name="dstuser">user_id</alias>
+    <description>Caddy: $(dstuser) sent the right password from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
   <rule id="201030" level="5">
     <if_sid>201000</if_sid>
     <id>^5</id>
@@ -420,18 +451,7 @@
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_6.5,pci_dss_10.2.4,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="201125" level="10" frequency="8" timeframe="120">
-    <if_matched_sid>201124</if_matched_sid>
-    <same_srcip />
-    <throttle timeframe="3600" series="nginx-login">srcip</throttle>
-    <description>nginx: brute force: many failed logins from $(srcip).</description>
-    <mitre>
-      <id>T1110</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_6.5,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="201126" level="0">

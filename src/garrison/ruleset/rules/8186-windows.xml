@@ -20,35 +20,12 @@
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4625$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
     <description>Windows: a login of $(win.eventdata.targetUserName) failed on $(win.system.computer).</description>
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,win_authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="203102" level="10" frequency="8" timeframe="120">
-    <if_matched_sid>203101</if_matched_sid>
-    <same_field>win.eventdata.ipAddress</same_field>
-    <throttle timeframe="3600" series="login">srcip, win.system.computer?</throttle>
-    <description>Windows: brute force: 8 failed logins from $(win.eventdata.ipAddress) within two minutes.</description>
-    <mitre>
-      <id>T1110.001</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="203103" level="10" frequency="6" timeframe="600">
-    <if_matched_sid>203101</if_matched_sid>
-    <same_field>win.eventdata.ipAddress</same_field>
-    <distinct>win.eventdata.targetUserName</distinct>
-    <throttle timeframe="3600" series="login">srcip, win.system.computer?</throttle>
-    <description>Windows: $(win.eventdata.ipAddress) tries many users (password spraying).</description>
-    <mitre>
-      <id>T1110.003</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+    <group>service_login_failed,authentication_failed,win_authentication_failed,windows_login_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="203104" level="3">
@@ -60,7 +37,7 @@
     <mitre>
       <id>T1078</id>
     </mitre>
-    <group>authentication_success,pci_dss_10.2.5,nist_800_53_AC.7,</group>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="203105" level="0">
@@ -78,19 +55,7 @@
     <mitre>
       <id>T1021.001</id>
     </mitre>
-    <group>authentication_success,pci_dss_10.2.5,</group>
-  </rule>
-
-  <rule id="203107" level="12" timeframe="900">
-    <if_sid>203104, 203106</if_sid>
-    <if_matched_sid>203102</if_matched_sid>
-    <same_field>win.eventdata.ipAddress</same_field>
-    <description>Windows: $(win.eventdata.targetUserName) logged in from $(win.eventdata.ipAddress) after a brute force from there.</description>
-    <mitre>
-      <id>T1078</id>
-      <id>T1110</id>
-    </mitre>
-    <group>authentication_success,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
   </rule>
 
   <rule id="203108" level="8">
@@ -220,7 +185,7 @@
     <field name="win.system.eventID" type="osmatch">^4768$|^4771$|^4776$</field>
     <field name="win.system.severityValue" type="pcre2">^AUDIT_FAILURE$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
     <description>Windows: a domain login of $(win.eventdata.targetUserName) failed.</description>
     <mitre>
       <id>T1110.001</id>
@@ -337,11 +302,14 @@
 
   <rule id="203131" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="osmatch">^4825$|^6273$|^1203$</field>
-    <throttle timeframe="3600">win.system.eventID, srcip?, srcuser?, dstuser?, win.system.computer?</throttle>
+    <field name="win.system.eventID" type="osmatch">^6273$|^1203$</field>
+    <alias name="dstuser">srcuser</alias>
+    <alias name="srcip">win.eventdata.callingStationID</alias>
+    <throttle timeframe="3600" series="login">srcip|dstuser|win.system.eventID, dstip|devname|dvchost|win.system.computer?</throttle>
     <options>no_full_log</options>
-    <description>Windows: Remote Desktop, the Network Policy Server or AD FS refused a user on $(win.system.computer).</description>
-    <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <description>Windows: the Network Policy Server or AD FS refused a user on $(win.system.computer).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <!-- Windows itself grants rights to the virtual accounts of services. -->

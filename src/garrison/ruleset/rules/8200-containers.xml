@@ -168,6 +168,17 @@
     <description>Kubernetes: all answered requests of the audit log.</description>
   </rule>
 
+  <!-- A deletion or a subresource such as `exec` may ignore the parameter, so it must not hide them. -->
+  <rule id="207120" level="0">
+    <if_sid>202050</if_sid>
+    <field name="requestURI" type="pcre2">^[^?]*\?(?:.*\x26)?dryRun=All(?:\x26|$)</field>
+    <field name="verb" type="osmatch">^create$|^update$|^patch$</field>
+    <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
+    <field name="user.username" type="pcre2" negate="yes">^system:anonymous$</field>
+    <regex type="pcre2" negate="yes">"subresource" ?:</regex>
+    <description>Kubernetes: a dry run, which changes nothing.</description>
+  </rule>
+
   <rule id="202051" level="7">
     <if_sid>202050</if_sid>
     <field name="objectRef.resource" type="pcre2">^pods$</field>
@@ -212,7 +223,7 @@
     <mitre>
       <id>T1078</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202055" level="10">

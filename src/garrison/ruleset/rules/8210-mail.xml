@@ -14,18 +14,7 @@
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="202302" level="10" frequency="8" timeframe="120">
-    <if_matched_sid>202301</if_matched_sid>
-    <same_srcip />
-    <throttle timeframe="3600" series="login">srcip</throttle>
-    <description>Postfix: brute force: 8 failed logins from $(srcip) within two minutes.</description>
-    <mitre>
-      <id>T1110.001</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202303" level="5">
@@ -93,15 +82,6 @@
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
   </rule>
 
-  <rule id="202310" level="12" timeframe="900">
-    <if_sid>202309</if_sid>
-    <if_matched_sid>202302</if_matched_sid>
-    <same_srcip />
-    <description>Postfix: $(dstuser) logged in from $(srcip) after a brute force from there.</description>
-    <mitre><id>T1078</id><id>T1110</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
   <rule id="202311" level="2">
     <if_sid>202300</if_sid>
     <regex type="pcre2">^(?:\w+: )?(?:lost connection after|timeout after|SSL_accept error) </regex>
@@ -123,7 +103,7 @@
     <mitre>
       <id>T1078</id>
     </mitre>
-    <group>authentication_success,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202342" level="5">
@@ -134,42 +114,7 @@
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="202343" level="10" frequency="6" timeframe="180">
-    <if_matched_sid>202342</if_matched_sid>
-    <same_srcip />
-    <throttle timeframe="3600" series="login">srcip</throttle>
-    <description>Dovecot: brute force: many failed logins from $(srcip).</description>
-    <mitre>
-      <id>T1110.001</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="202344" level="12" timeframe="900">
-    <if_sid>202341</if_sid>
-    <if_matched_sid>202343</if_matched_sid>
-    <same_srcip />
-    <description>Dovecot: $(dstuser) logged in from $(srcip) after a brute force from there.</description>
-    <mitre>
-      <id>T1078</id>
-      <id>T1110</id>
-    </mitre>
-    <group>authentication_success,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="202345" level="10" frequency="5" timeframe="900">
-    <if_matched_sid>202342</if_matched_sid>
-    <same_srcip />
-    <distinct>user</distinct>
-    <throttle timeframe="3600" series="login">srcip</throttle>
-    <description>Dovecot: $(srcip) tries many users (password spraying).</description>
-    <mitre>
-      <id>T1110.003</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202346" level="7">

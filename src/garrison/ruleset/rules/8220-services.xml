@@ -117,6 +117,16 @@
     <description>unbound: an error.</description>
     <group>service_availability,</group>
   </rule>
+
+  <rule id="207121" level="5">
+    <if_sid>202220</if_sid>
+    <action type="pcre2">^(?:inform|rpz)</action>
+    <throttle timeframe="3600">srcip, dns.name</throttle>
+    <description>unbound: $(srcip) asked for $(dns.name), which a policy reports.</description>
+    <info type="text">A web page loads a name from a list of advertisers.</info>
+    <mitre><id>T1071.004</id></mitre>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
 </group>
 
 <group name="syslog,samba,">
@@ -134,6 +144,14 @@
     <description>Samba: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <!-- Samba logs an admitted guest as an unknown user. A guest with another name and a password looks like a guess. -->
+  <rule id="207122" level="2">
+    <if_sid>202241</if_sid>
+    <status>^NT_STATUS_NO_SUCH_USER$</status>
+    <regex type="pcre2">(?i)\\\[guest\] at | with \[No-Password\] status |"clientAccount": ?"guest"|"passwordType": ?"No-Password"</regex>
+    <description>Samba: $(srcip) connected as a guest.</description>
   </rule>
 
   <rule id="202242" level="3">

@@ -36,7 +36,7 @@
     <mitre>
       <id>T1078</id>
     </mitre>
-    <group>databases_login,access_denied,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,databases_login,access_denied,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202403" level="10" frequency="8" timeframe="120">
@@ -80,15 +80,6 @@
       <id>T1190</id>
     </mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="202412" level="10" frequency="8" timeframe="120">
-    <if_matched_sid>202402</if_matched_sid>
-    <same_srcip />
-    <throttle timeframe="3600" series="postgresql-login">srcip</throttle>
-    <description>PostgreSQL: brute force: 8 refused logins from $(srcip) within two minutes.</description>
-    <mitre><id>T1110</id></mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
   <!-- PostgreSQL logs the whole statement. The alert therefore contains a password if the statement does. -->
@@ -154,18 +145,7 @@
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="202432" level="10" frequency="8" timeframe="120">
-    <if_matched_sid>202431</if_matched_sid>
-    <same_srcip />
-    <throttle timeframe="3600" series="mysql-login">srcip</throttle>
-    <description>MySQL: brute force: 8 failed logins from $(srcip) within two minutes.</description>
-    <mitre>
-      <id>T1110.001</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202433" level="4">

@@ -13,31 +13,19 @@
     <mitre>
       <id>T1133</id>
     </mitre>
-    <group>authentication_success,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202502" level="5">
     <if_sid>202500</if_sid>
-    <match>TLS Auth Error: Auth Username/Password verification failed for peer|VERIFY ERROR: |AUTH_FAILED|' could not authenticate</match>
+    <match>TLS Auth Error: Auth Username/Password verification failed for peer|VERIFY ERROR: |Received control message: AUTH_FAILED|' could not authenticate</match>
     <throttle timeframe="3600" series="openvpn-login">srcip</throttle>
     <description>OpenVPN: a login failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
       <id>T1133</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="202503" level="10" frequency="8" timeframe="300">
-    <if_matched_sid>202502</if_matched_sid>
-    <same_srcip />
-    <throttle timeframe="3600" series="openvpn-login">srcip</throttle>
-    <description>OpenVPN: brute force: many failed logins from $(srcip).</description>
-    <mitre>
-      <id>T1110.001</id>
-      <id>T1133</id>
-    </mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202504" level="3">

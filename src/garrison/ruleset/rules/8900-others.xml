@@ -94,26 +94,8 @@
   </rule>
 </group>
 
-<!-- These rules count the events of all products that have no such rule of their own. -->
+<!-- This rule counts the packets of all firewalls that have no such rule of their own. -->
 <group name="correlation,">
-  <rule id="204900" level="10" frequency="8" timeframe="120">
-    <if_matched_group>service_login_failed</if_matched_group>
-    <same_srcip />
-    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?, account_type?</throttle>
-    <description>Brute force: 8 failed logins from $(srcip) within two minutes.</description>
-    <mitre><id>T1110</id></mitre>
-    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="204901" level="12" timeframe="900">
-    <if_group>service_login_accepted</if_group>
-    <if_matched_sid>204900</if_matched_sid>
-    <same_srcip />
-    <description>$(dstuser) logged in from $(srcip) after a brute force from there.</description>
-    <mitre><id>T1078</id><id>T1110</id></mitre>
-    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
   <rule id="204902" level="10" frequency="8" timeframe="45">
     <dstport type="pcre2">.</dstport>
     <if_matched_group>device_drop</if_matched_group>

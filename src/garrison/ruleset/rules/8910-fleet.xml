@@ -26,7 +26,7 @@
     <srcip negate="yes">127.0.0.0/8</srcip>
     <srcip negate="yes">::1</srcip>
     <user type="pcre2" negate="yes">\$$</user>
-    <if_matched_sid>203101</if_matched_sid>
+    <if_matched_group>windows_login_failed</if_matched_group>
     <same_srcip />
     <distinct>win.system.computer</distinct>
     <global_frequency />
@@ -56,7 +56,7 @@
     <if_sid>203101</if_sid>
     <field name="win.eventdata.subStatus" type="pcre2">(?i)^0xc000006a$</field>
     <user type="pcre2" negate="yes">(?i)^(?:administrator|admin|user|test|guest)$|\$$</user>
-    <if_matched_sid>203101</if_matched_sid>
+    <if_matched_group>windows_login_failed</if_matched_group>
     <same_user />
     <distinct>srcip</distinct>
     <global_frequency />
@@ -67,7 +67,7 @@
     <group>pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
   </rule>
 
-  <!-- On the attacked host itself, the rules 200112 and 203107 come first. -->
+  <!-- On the attacked host itself, the rules 200112 and 204901 come first. -->
   <rule id="204914" level="12" timeframe="900">
     <if_sid>200101, 203104</if_sid>
     <regex type="pcre2">^Accepted (?:password|keyboard-interactive)|"logonType":"10"|"authenticationPackageName":"NTLM"</regex>
@@ -90,7 +90,7 @@
     <srcip negate="yes">127.0.0.0/8</srcip>
     <srcip negate="yes">::1</srcip>
     <user negate="yes">^ANONYMOUS LOGON$</user>
-    <if_matched_sid>203102</if_matched_sid>
+    <if_matched_group>windows_guessing</if_matched_group>
     <same_srcip />
     <different_location />
     <global_frequency />

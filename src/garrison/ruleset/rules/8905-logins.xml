@@ -1,0 +1,84 @@
+<!--
+  The counts for the failed logins of all programs. A rule joins with the group `service_login_failed` or
+  `service_login_accepted`, and with the fields `srcip` and `dstuser`. Many refusals are logged twice, for example by PAM
+  and by the server. So each kind of line counts by itself (`login.kind`), and the counts share one throttled series.
+-->
+
+<group name="correlation,">
+  <!-- Each failure reaches this rule first, and keeps its aliases even if the count is not complete. -->
+  <rule id="204900" level="10" frequency="8" timeframe="300">
+    <alias name="login.kind">win.system.eventID, audit.type, type, program_name, location</alias>
+    <alias name="login.key">srcip, dstuser</alias>
+    <if_matched_group>service_login_failed</if_matched_group>
+    <same_srcip />
+    <same_field>login.kind</same_field>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <description>Brute force: 8 failed logins from $(srcip) within five minutes.</description>
+    <info type="text">A client repeats an old password.</info>
+    <mitre><id>T1110</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,login_guessing,</group>
+  </rule>
+
+  <!-- The rule 204915 follows this brute force to other hosts. -->
+  <rule id="203102" level="10">
+    <if_sid>204900</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4625$</field>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <description>Windows: brute force: 8 failed logins from $(srcip) within five minutes.</description>
+    <info type="text">A service or a mapped drive repeats an old password.</info>
+    <mitre><id>T1110.001</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,login_guessing,windows_guessing,</group>
+  </rule>
+
+  <rule id="207000" level="10" frequency="5" timeframe="600">
+    <if_matched_group>service_login_failed</if_matched_group>
+    <same_srcip />
+    <distinct>user</distinct>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <description>Password spraying: logins of 5 users failed from $(srcip) within ten minutes.</description>
+    <info type="text">Many users share one address, such as that of an office or of an application.</info>
+    <mitre><id>T1110.003</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <!-- `login.key` is a user or a host name if the event has no address. Computer accounts, su and sudo do not count. -->
+  <rule id="207001" level="10" frequency="8" timeframe="120">
+    <field name="login.key" type="pcre2" negate="yes">^[\d.]+$|^[0-9a-fA-F.]*:[0-9a-fA-F.]*:|\$$</field>
+    <regex type="pcre2" negate="yes">^pam_\w+\((?:su|doas|polkit)</regex>
+    <alias name="login.host">srcip, win.system.computer, hostname</alias>
+    <if_matched_group>service_login_failed</if_matched_group>
+    <same_field>login.host</same_field>
+    <same_user />
+    <same_field>login.kind</same_field>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <description>Brute force: 8 logins of $(dstuser) without a source address failed within two minutes.</description>
+    <info type="text">A phone or a service repeats an old password.</info>
+    <mitre><id>T1110.001</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="207002" level="10" frequency="5" timeframe="60">
+    <field name="login.key" type="pcre2" negate="yes">^[\d.]+$|^[0-9a-fA-F.]*:[0-9a-fA-F.]*:|\$$</field>
+    <regex type="pcre2" negate="yes">^pam_\w+\((?:su|doas|polkit)</regex>
+    <alias name="login.host">srcip, win.system.computer, hostname</alias>
+    <if_matched_group>service_login_failed</if_matched_group>
+    <same_field>login.host</same_field>
+    <distinct>user</distinct>
+    <throttle timeframe="3600" series="login">srcip|login.host, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <description>Password spraying: logins of 5 users without a source address failed on $(login.host) within a minute.</description>
+    <info type="text">Many users log in at once on a large site, or its directory is down.</info>
+    <mitre><id>T1110.003</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204901" level="12" timeframe="900">
+    <if_group>service_login_accepted</if_group>
+    <if_matched_group>login_guessing</if_matched_group>
+    <same_srcip />
+    <throttle timeframe="3600">srcip, dstuser?, dstip|devname|dvchost|win.system.computer?</throttle>
+    <description>$(dstuser) logged in from $(srcip) after a brute force from there.</description>
+    <info type="text">A user corrects the old password of a client.</info>
+    <mitre><id>T1078</id><id>T1110</id></mitre>
+    <group>authentication_success,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+</group>
