@@ -58,7 +58,7 @@
 <!-- These services pass the name of the login as the remote user. -->
 <decoder name="our-pam-failure">
   <parent>pam</parent>
-  <regex type="pcre2"> tty=(?:dovecot|ftp) ruser=(\S+)</regex>
+  <regex type="pcre2"> tty=(?:dovecot|ftp|/dev/ftpd\d+) ruser=(\S+)</regex>
   <order>dstuser</order>
 </decoder>
 

@@ -205,7 +205,7 @@
 
 <!-- CrowdSec:  time="..." level=info msg="(machine/crowdsec) crowdsecurity/ssh-bf by ip 203.0.113.9 : 4h ban on Ip ..." -->
 <decoder name="crowdsec">
-  <prematch type="pcre2">^time="[^"]*" level=\w+ msg="(?:(?:Ip|Range) \S+ performed '|\([^)]*\) [^"]* on (?:[Ii]p|[Rr]ange) |(?i:crowdsec) )</prematch>
+  <prematch type="pcre2">^time="[^"]*" level=\w+ msg="(?:(?:Ip|Range) \S+ performed '|\([^)]*\) [^"]* on (?:[Ii]p|[Rr]ange) |(?i:crowdsec) |[^"]*"DELETE /v1/decisions)</prematch>
 </decoder>
 
 <decoder name="crowdsec">
@@ -222,4 +222,11 @@
   <parent>crowdsec</parent>
   <regex type="pcre2">^[^(]* msg="\([^)]*\) ([^"]*?) by [^"]* : \S+ (\w+) on (?:[Ii]p|[Rr]ange) (?:::ffff:)?([0-9a-fA-F.:]+)</regex>
   <order>scenario, action, srcip</order>
+</decoder>
+
+<!-- The log of its API shows that a ban was lifted. -->
+<decoder name="our-crowdsec-line">
+  <parent>crowdsec</parent>
+  <regex type="pcre2">^[^(]* msg="[^"]*"(DELETE) /v1/decisions(?:\S*?\bip=(?:::ffff:)?(\d+\.[\d.]+))?\S* HTTP/\S+ 200 </regex>
+  <order>action, srcip</order>
 </decoder>

@@ -455,12 +455,22 @@
 
   <rule id="207112" level="6">
     <if_sid>207110</if_sid>
-    <action type="pcre2" negate="yes">^performed$</action>
+    <action type="pcre2" negate="yes">^(?:performed|DELETE)$</action>
     <throttle timeframe="3600" series="crowdsec">srcip</throttle>
     <description>CrowdSec: $(srcip) got a $(action) for $(scenario).</description>
     <info type="text">Bots trigger this rule on every public server, and so does a ban by hand.</info>
     <mitre><id>T1595</id></mitre>
     <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="207114" level="3">
+    <if_sid>207110</if_sid>
+    <action>DELETE</action>
+    <throttle timeframe="3600">srcip?</throttle>
+    <description>CrowdSec: decisions were deleted.</description>
+    <info type="text">An administrator lifts a ban.</info>
+    <mitre><id>T1562.001</id></mitre>
+    <group>config_changed,</group>
   </rule>
 
   <rule id="207113" level="6">
