@@ -1,4 +1,4 @@
-"""`garrison agents`: lists, shows, restarts, groups and removes agents, through the operations of the API."""
+"""`garrison agents`: lists, shows, restarts, groups, tests and removes agents, through the operations of the API."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ import re
 import sys
 from collections.abc import Iterator
 
+from garrison.api.presets.catalog import PRESETS, AppliedPreset
+from garrison.cli import agent_selftest
 from garrison.cli.target.client import CommandTarget, ItemPage, QueryValues
 from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.confirmation import add_yes_option, require_operator_confirmation
@@ -41,8 +43,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     unassign = actions.add_parser("unassign", help="remove agents from a group")
     remove = actions.add_parser("remove", help="delete agents and their keys")
     add_yes_option(remove)
-    for subparser in (assign, unassign):
+    preset = actions.add_parser("preset", help="give a group the logs and files that the rules need")
+    for subparser in (assign, unassign, preset):
         subparser.add_argument("group", metavar="GROUP", help="an existing group")
+    preset.add_argument("preset", choices=PRESETS, metavar="PRESET", help=", ".join(PRESETS))
+    preset.add_argument("--replace", action="store_true", help="also replace the preset's files that differ")
+    agent_selftest.add_arguments(
+        actions.add_parser("selftest", help="prove with harmless actions that a host's logs raise alerts")
+    )
     for subparser in (restart, assign, unassign, remove):
         subparser.add_argument("agents", nargs="+", metavar="AGENT", help="ids or names; a number is an id")
     for subparser in actions.choices.values():
@@ -57,6 +65,13 @@ def run(options: argparse.Namespace) -> int:
         return _list_agents(target, options)
     if options.action == "show":
         return _show_agent(target, options)
+    if options.action == "preset":
+        return _apply_preset(target, options)
+    if options.action == "selftest":
+        agents = _find_agents(target, {"agents_list": resolve_agent_id(target, options.agent)})
+        return _print_failed_items(agents) or agent_selftest.run_selftest(
+            target, agents.affected_items[0], options
+        )
     ids = list(dict.fromkeys(resolve_agent_id(target, id_or_name) for id_or_name in options.agents))
     query: QueryValues
     match options.action:
@@ -149,6 +164,26 @@ def _show_agent(target: CommandTarget, options: argparse.Namespace) -> int:
         else:
             print_table(["field", "value"], sorted(_flatten_fields(agent)))
     return _print_failed_items(page)
+
+
+def _apply_preset(target: CommandTarget, options: argparse.Namespace) -> int:
+    path = f"/x/v1/groups/{options.group}/presets/{options.preset}"
+    applied: AppliedPreset = target.call_api(
+        "PUT", path, {"replace": options.replace}, response_type=AppliedPreset
+    )
+    if options.json:
+        print_json(applied)
+        return 0
+    print_table(["log or file", "result"], [*applied.locations.items(), *applied.files.items()])
+    if "kept" in applied.locations.values():
+        print("A kept log was in agent.conf already. Check that its entry has no narrower query or block.")
+    if "kept" in applied.files.values():
+        print("A kept file differs from the preset's. --replace replaces it.")
+    print("\nThe agents get the files, but run nothing. Take these steps on each host:")
+    for number, step in enumerate(applied.steps, start=1):
+        print(f"\n{number}. {step.text}\n     {step.command}")
+    print("\nThen prove it: garrison agents selftest AGENT")
+    return 0
 
 
 def _flatten_fields(json_object: Document, prefix: str = "") -> Iterator[tuple[str, str]]:

@@ -92,6 +92,7 @@ class Features:
             nodes=self._node_names,
             agents=data.registry.agents,
             restricted_agents=self._list_restricted_agents,
+            uname=lambda agent_id: (status := data.status_table.get(agent_id)) and status.uname,
             coverage=self.history_copies.plan_coverage,
             is_live=lambda node: node == context.node_name or data.presence.is_live(node),
         )
@@ -204,6 +205,7 @@ class Features:
             memory_bytes=context.config.internal.garrison_detection_memory_mb << 20,
             shares_detection=bool(context.config.internal.garrison_shared_detection),
             ignores_each_agent=bool(context.config.internal.garrison_ignore_each_agent),
+            keeps_events=context.config.history.keeps_events,
         )
 
     def _make_logtest_server(self) -> LogTestServer | None:

@@ -19,6 +19,7 @@ from garrison.api.ruleset.job_views import may_read_jobs
 from garrison.core.errors import GarrisonError
 from garrison.core.rpc import Document, to_json_values
 from garrison.core.times import format_iso_time
+from garrison.history.rehearsal.missing_sources import SourceCheck
 from garrison.history.rehearsal.orders import JobHeader
 from garrison.history.rehearsal.rpc import ListJobs, ShowJob
 from garrison.history.rehearsal.silence import SilenceResult
@@ -41,6 +42,7 @@ class _Report(NamedTuple):
     since: str
     until: str
     check: JobHeader | None
+    hosts: SourceCheck | None
     gaps: list[Gap]
 
 
@@ -106,7 +108,8 @@ async def _build_report(call: Call, api: Api) -> _Report:
         lambda: AttackMatrix(load_attack_table(), rules, counts, totals, check.result)
     )
     since, until = (format_iso_time(edge * 1000) for edge in period)
-    return _Report(matrix, since, until, check.job, [*check.gaps, *counter.list_gaps(), *rule_gaps])
+    hosts = check.result.hosts if check.result else None
+    return _Report(matrix, since, until, check.job, hosts, [*check.gaps, *counter.list_gaps(), *rule_gaps])
 
 
 async def _get_matrix(call: Call, api: Api) -> Document:
@@ -127,7 +130,11 @@ def _describe_matrix(report: _Report, technique_id: str | None) -> Document:
         "tactics": [{"id": key, "name": name} for key, name in table.tactics.items()],
     }
     if technique_id is None:
-        return head | {"techniques": matrix.list_entries(), "outside": matrix.list_outside_entries()}
+        return head | {
+            "techniques": matrix.list_entries(),
+            "outside": matrix.list_outside_entries(),
+            "hosts": report.hosts,
+        }
     current = table.resolve_current_id(technique_id)
     parts = (key for key in sorted(table.techniques) if key.startswith(f"{current}."))
     return head | {

@@ -10,6 +10,7 @@ from garrison.core.log import join_first
 from garrison.core.times import format_duration, format_utc_time
 from garrison.history.rehearsal.changes import ChangeSample, RehearsalResult, RuleChange
 from garrison.history.rehearsal.hunt import HuntResult
+from garrison.history.rehearsal.missing_sources import SourceCheck
 from garrison.history.rehearsal.period import ReplayPeriod, SampleEvent
 from garrison.history.rehearsal.rpc import JobStatus
 from garrison.history.rehearsal.silence import SilenceResult
@@ -39,6 +40,8 @@ If there are more such rules, one summary line replaces their rows.
 """
 MAX_LISTED = 6
 """Maximum number of ids or names to print in one list."""
+MAX_LISTED_HOSTS = 100
+"""Maximum number of names to print of the hosts that lack the same sources. `--json` has all."""
 
 
 def format_job_status(status: JobStatus, max_sample_events: int) -> Iterator[str]:
@@ -68,6 +71,7 @@ def format_job_status(status: JobStatus, max_sample_events: int) -> Iterator[str
             yield from _format_indicator_hunt_result(result, job.period, max_sample_events)
         case SilenceResult() as result:
             yield from _format_silent_sources_result(result, job.period)
+            yield from _format_missing_sources(result.hosts, is_complete=status.state == "done")
         case None if status.state == "done":
             yield "The history has no events in this period. See --since, and <history> in ossec.conf."
     if status.state in STATE_MESSAGES:
@@ -205,3 +209,20 @@ def _format_silent_sources_result(result: SilenceResult, period: ReplayPeriod) -
         yield f"\nSigma rules without data: {sum(len(group.rules) for group in result.sigma_rules):,}"
     for group in result.sigma_rules:
         yield f"  {join_first(group.rules, MAX_LISTED)}: no event came from the log source {group.source}"
+
+
+def _format_missing_sources(check: SourceCheck | None, *, is_complete: bool) -> Iterator[str]:
+    if check is None:
+        yield "\nHosts that lack a source: not checked, because a node runs an earlier release"
+        return
+    yield f"\nHosts that lack a source: {sum(len(group.hosts) for group in check.lacking):,} of {check.checked:,}"
+    if check.lacking and not is_complete:
+        yield "INCOMPLETE: some events were not read, so these hosts may send more."
+    for group in check.lacking:
+        remark = "" if group.has_events else "; no event at all"
+        yield f"\n{join_first(list(group.hosts.values()), MAX_LISTED_HOSTS)} ({group.platform}{remark})"
+        rows = [[source.name, source.wakes, source.rules] for source in group.sources]
+        rows += [["all of them", group.wakes, ""]] if len(rows) > 1 else []
+        yield format_table(["missing source", "rules it would wake", "rules that read it"], rows)
+    if check.lacking:
+        yield "\n'garrison agents preset' gives the sources to a group: see docs/host-sources.md."

@@ -33,6 +33,7 @@ def routes() -> list[PageRoute]:
         page_route("GET /groups/{group}", show_group),
         page_route("POST /groups/{group}", save_edited_agent_conf),
         page_route("POST /groups/{group}/check", validate_edited_agent_conf),
+        page_route("POST /groups/{group}/preset", apply_preset),
         page_route("POST /groups/{group}/delete", delete_group),
         page_route("GET /groups/{group}/files/{file}", show_group_file),
     ]
@@ -69,6 +70,14 @@ async def delete_group(visit: Visit) -> Redirect:
     await visit.call_api("DELETE", "/groups", groups_list=name)
     visit.notify(message("The group %(group)s was deleted.", group=name))
     return Redirect("/groups")
+
+
+async def apply_preset(visit: Visit) -> Page:
+    """Give a preset to the group, and show the outcome with the steps that remain on the hosts."""
+    group, preset = visit.parts["group"], visit.form["preset"]
+    path = f"/x/v1/groups/{quote_path_segment(group)}/presets/{quote_path_segment(preset)}"
+    applied = (await visit.call_api("PUT", path, replace=bool(visit.form["replace"])))["data"]
+    return Page("agents/group_preset.html", {"group": group, "preset": preset, "applied": applied})
 
 
 async def show_group_file(visit: Visit) -> Outcome:

@@ -10,6 +10,7 @@ from garrison.analysis.event import FROM_NETWORK
 from garrison.analysis.program import Program
 from garrison.core.log import printable
 from garrison.history.rehearsal.idle_rules import list_rule_positions
+from garrison.history.rehearsal.missing_sources import count_source_readers
 from garrison.history.rehearsal.period import ReplayPeriod
 from garrison.history.rehearsal.sigma_sources import SourceSampler, list_sigma_rule_needs
 from garrison.history.rehearsal.silence import SLOTS, Activity, ActivityPattern, NodeActivity
@@ -111,7 +112,9 @@ class ActivityCounts:
             return ActivityPattern()
         return patterns.setdefault(key, ActivityPattern())
 
-    def build_report(self, program: Program, sampler: SourceSampler) -> NodeActivity:
+    def build_report(
+        self, program: Program, sampler: SourceSampler, host_sources: dict[str, set[str]]
+    ) -> NodeActivity:
         """Return the node's activity report, including the rule tree of the compiled ruleset `program`."""
         return NodeActivity(
             sources=_patterns_to_activity_rows(self._sources),
@@ -123,6 +126,8 @@ class ActivityCounts:
             sigma_needs=list_sigma_rule_needs(program.sigma),
             sigma_sources=frozenset(sampler.seen),
             has_all_sigma_sources=not sampler.is_truncated,
+            host_sources=host_sources,
+            source_readers=count_source_readers(program),
         )
 
 

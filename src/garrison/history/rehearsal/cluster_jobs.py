@@ -61,6 +61,7 @@ from garrison.history.search.coverage import CopySource, Coverage
 from garrison.history.search.messages import AlertFilter
 from garrison.history.segments import Kind
 from garrison.registry.model import Agent
+from garrison.ruleset.host_sources import find_platform
 
 log = logging.getLogger(__name__)
 
@@ -103,7 +104,8 @@ class ClusterJobs:
     """Starts and monitors cluster-wide history jobs for tools and the API.
 
     The `nodes` callback must return this node's name first, then the names of all other nodes, including those that are
-    down. `restricted_agents` returns the agents of a restricted node, and None for a trusted node.
+    down. `restricted_agents` returns the agents of a restricted node, and None for a trusted node. `uname` returns
+    the description of an agent's system.
     """
 
     def __init__(
@@ -116,6 +118,7 @@ class ClusterJobs:
         nodes: Callable[[], Sequence[str]],
         agents: Callable[[], Iterable[Agent]],
         restricted_agents: Callable[[str], Iterable[Agent] | None],
+        uname: Callable[[str], str | None] = lambda agent_id: None,
         coverage: Callable[[], Coverage] = Coverage,
         is_live: Callable[[str], bool] = lambda node: True,
     ) -> None:
@@ -125,7 +128,7 @@ class ClusterJobs:
         self._clock = clock
         self._entropy = entropy
         self._nodes = nodes
-        self._agents = agents
+        self._agents, self._uname = agents, uname
         self._restricted_agents = restricted_agents
 
     @handler
@@ -341,7 +344,12 @@ class ClusterJobs:
         if notes := list(dict.fromkeys([*header.gaps, *missing])):
             nodes[header.nodes[0]] = add_gaps(nodes[header.nodes[0]], notes)
         names = {"000": "manager"} | {agent.id: agent.name for agent in self._agents()}
-        return await asyncio.to_thread(build_final_status, header, nodes, reports, names)
+        platforms = {
+            agent.id: platform
+            for agent in (self._agents() if header.kind == "quiet" else ())
+            if (platform := find_platform(self._uname(agent.id) or ""))
+        }
+        return await asyncio.to_thread(build_final_status, header, nodes, reports, names, platforms)
 
     async def _fetch_report(self, node: str, job_id: str, progress: JobProgress) -> bytes:
         size = progress.report_bytes

@@ -39,6 +39,7 @@ from garrison.history.rehearsal.activity import ACTIVITY_SQL, ALERTING_RULES_SQL
 from garrison.history.rehearsal.changes import NodeChanges, join_node_reports
 from garrison.history.rehearsal.detector import CLUSTER, MemoryAccess, Owners, find_owners
 from garrison.history.rehearsal.hunt import HuntResult, IndicatorHunt
+from garrison.history.rehearsal.missing_sources import HOST_EVENTS_SQL, collect_host_sources
 from garrison.history.rehearsal.orders import HuntTask, ProcessOrder, RehearsalTask, SpoolSource
 from garrison.history.rehearsal.replay import RulesetReplay, find_ineffective_change_warnings
 from garrison.history.rehearsal.resent_events import ResentEvents
@@ -319,6 +320,9 @@ class HistoryJob:
                 if self._is_stopped:
                     return None
                 self._update_progress(*counts.add_row(row))
+            host_sources = collect_host_sources(reader.query(HOST_EVENTS_SQL))
+        if not self._process_order.keeps_events and not self._copy_key:
+            self._gaps.append("The history of events is off on this node, so its hosts seem to send nothing.")
         with self._open_history("alerts", self._period.since, self._period.until) as reader:
             counts.add_alerting_rules(rule for (rule,) in reader.query(ALERTING_RULES_SQL))
         if counts.is_truncated:
@@ -326,7 +330,7 @@ class HistoryJob:
         program = compile_skipping_broken_files(self._process_order.ruleset).program
         sampler = SourceSampler(program, self._process_order.host_name.encode())
         self._sample_sigma_sources(sampler)
-        return None if self._is_stopped else counts.build_report(program, sampler)
+        return None if self._is_stopped else counts.build_report(program, sampler, host_sources)
 
     def _sample_sigma_sources(self, sampler: SourceSampler) -> None:
         if sampler.is_done:

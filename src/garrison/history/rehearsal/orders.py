@@ -143,6 +143,7 @@ class ProcessOrder(JobValue, frozen=True, kw_only=True):
     memory_bytes: int
     shares_detection: bool = True
     ignores_each_agent: bool = False
+    keeps_events: bool = True
     spool_path: str = ""
     spools: tuple[SpoolSource, ...] = ()
     earlier_report: bytes = b""

@@ -25,8 +25,10 @@ from garrison.history.rehearsal.idle_rules import (
     find_rules_that_cannot_fire,
     find_rules_with_data,
 )
+from garrison.history.rehearsal.missing_sources import SourceCheck, SourceReaders, find_missing_sources
 from garrison.history.rehearsal.period import Amount, JobValue, Moment, ReplayPeriod
 from garrison.history.rehearsal.sigma_sources import IdleSigmaRules, SigmaRuleNeeds, divide_sigma_rules
+from garrison.ruleset.host_sources import Platform
 
 SLOTS = 720
 """Number of time slots into which the period is divided. For 30 days, a slot is one hour."""
@@ -75,6 +77,9 @@ class NodeActivity(JobValue, frozen=True, kw_only=True, tag="quiet"):
     sigma_sources: frozenset[str] = frozenset()
     has_all_sigma_sources: bool = False
     """False if `sigma_sources` may lack log sources that sent events, after too many samples."""
+    host_sources: dict[str, set[str]] | None = None
+    """The sources that each agent has sent. None from a node of an earlier release."""
+    source_readers: tuple[SourceReaders, ...] = ()
 
 
 class SilentSource(JobValue, frozen=True, kw_only=True):
@@ -123,6 +128,8 @@ class SilenceResult(JobValue, frozen=True, kw_only=True, tag="quiet"):
     """The XML and Sigma rules for which data arrives."""
     mute_rules: tuple[int, ...] = ()
     """The XML rules that never write an alert, such as those below `log_alert_level`."""
+    hosts: SourceCheck | None = None
+    """The sources that hosts lack. None if a node runs an earlier release, which does not report them."""
 
 
 @dataclass(slots=True)
@@ -160,7 +167,10 @@ class ActivityPattern:
 
 
 def find_silent_sources_and_decoders(
-    reports: Sequence[NodeActivity], period: ReplayPeriod, agent_names: Mapping[str, str]
+    reports: Sequence[NodeActivity],
+    period: ReplayPeriod,
+    agent_names: Mapping[str, str],
+    platforms: Mapping[str, Platform],
 ) -> SilenceResult:
     """Return the silent sources, stopped decoders and rules that cannot fire, from the activity reports of all nodes.
 
@@ -194,7 +204,10 @@ def find_silent_sources_and_decoders(
     sigma_sources = {source for report in reports for source in report.sigma_sources}
     sigma_needs = max((report.sigma_needs for report in reports), key=len)
     fed_sigma_rules, idle_sigma_rules = divide_sigma_rules(sigma_needs, sigma_sources, matched)
+    sent = [report.host_sources for report in reports if report.host_sources is not None]
+    hosts = find_missing_sources(sent, reports[0].source_readers, agent_names, platforms)
     return SilenceResult(
+        hosts=hosts if len(sent) == len(reports) else None,
         watched=sum(pattern.slots.bit_count() >= MIN_ACTIVE_SLOTS for pattern in patterns.values()),
         sources=tuple(sorted(sources, key=lambda source: -source.last_at)),
         decoders=_find_stopped_decoders(reports, period),
