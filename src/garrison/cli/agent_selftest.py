@@ -62,7 +62,11 @@ def run_selftest(target: CommandTarget, agent: Document, options: argparse.Names
     faults = ["the test ended before its first search"]
     with suppress(KeyboardInterrupt):
         for page in _poll_marked_alerts(target, _get_text(agent, "id"), mark, options.wait):
-            faults = page.list_node_errors()
+            faults = page.list_node_errors() + [
+                f"{node}: its alerts are known only until {outcome.known_until}"
+                for node, outcome in page.nodes.items()
+                if outcome.known_until and not outcome.fault
+            ]
             for alert in reversed(page.affected_items):
                 for source_name in alerts.keys() & _find_alert_sources(alert):
                     if not alerts[source_name]:

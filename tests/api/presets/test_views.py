@@ -18,6 +18,7 @@ from garrison.console.translations import load_phrasebook
 from garrison.ruleset import FOLDER
 from garrison.ruleset.host_sources import SOURCES
 from tests.api.lab import furnish
+from tests.api.reports.lab import make_blue_reader
 from tests.support.console.pages import console
 from tests.support.played import played
 
@@ -56,6 +57,15 @@ async def test_a_broken_agent_conf_or_an_unknown_group_changes_nothing(tmp_path:
         for group, status, code in (("blue", 400, 1113), ("absent", 404, 1710)):
             refusal = await lab.node.call("PUT", f"/x/v1/groups/{group}/presets/linux-server", status=status)
             assert refusal["error"] == code
+        assert not lab.node.cluster.files
+
+
+@played
+async def test_a_user_who_may_only_read_cannot_give_a_preset(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        furnish(lab.node)
+        token = await make_blue_reader(lab.node)
+        await lab.node.call("PUT", "/x/v1/groups/blue/presets/linux-server", token=token, status=403)
         assert not lab.node.cluster.files
 
 

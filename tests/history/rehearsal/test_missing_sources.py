@@ -20,9 +20,13 @@ from garrison.history.rehearsal.rpc import JobStatus
 from garrison.history.rehearsal.silence import SilenceResult
 from garrison.history.rehearsal.status import build_final_status
 from garrison.ruleset.host_sources import SOURCES, Platform
+from tests.api.reports.lab import make_blue_reader
 from tests.history.rehearsal.past import BEGIN, RULESET, order_of, process_order, rule, rule_file
 from tests.history.written import seal_all, spool
-from tests.sigma import lab
+from tests.sigma.lab import converted, set_file
+from tests.sigma.lab import rule as sigma_rule
+from tests.support.console.pages import console
+from tests.support.played import played
 from tests.support.starter import starter_program
 
 SYSMON = "Microsoft-Windows-Sysmon/Operational"
@@ -130,7 +134,7 @@ def test_a_host_that_sends_all_sources_is_not_listed(tmp_path: Path) -> None:
 
 
 def test_sigma_rules_count_for_their_sources(tmp_path: Path) -> None:
-    sigma = lab.set_file(lab.converted(lab.rule("{Image: x}", "product: windows, category: dns_query")))
+    sigma = set_file(converted(sigma_rule("{Image: x}", "product: windows, category: dns_query")))
     status = check(tmp_path, more_rules=[sigma], a=[windows(1, "Security", 4624)])
     assert list_missing(status, "001")["sysmon"] == (5, 5)
 
@@ -139,6 +143,17 @@ def test_a_node_without_a_history_of_events_makes_the_answer_partial(tmp_path: P
     status = check(tmp_path, keeps_events=False, a=[windows(1, "Security", 4624)])
     text = "\n".join(format_job_status(status, 0))
     assert status.state == "partial" and "history of events is off" in text and "may send more" in text
+
+
+@played
+async def test_both_pages_name_the_hosts_and_say_if_the_answer_is_partial(tmp_path: Path) -> None:
+    status = check(tmp_path, keeps_events=False, a=[windows(1, "Security", 4624)])
+    async with console(tmp_path / "console") as lab:
+        lab.node.cluster.answers |= {"job_list": [status.job], "job_show": status}
+        for page in (await lab.get("/attack"), await lab.get("/quiet")):
+            assert "host-1" in page and "sysmon: <b>4</b>/4" in page and "may send more" in page
+        token = await make_blue_reader(lab.node)
+        assert (await lab.node.call("GET", "/x/v1/attack", token=token))["data"]["hosts"] is None
 
 
 def test_the_starter_rules_read_the_main_sources() -> None:
