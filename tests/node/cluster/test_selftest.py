@@ -61,7 +61,7 @@ def test_a_worker_gives_a_preset_and_sees_which_sources_of_a_linux_host_arrive(t
             status, result = run_selftest(nodes, "1", lambda _: None, "--source=auth-log", "--wait=0")
             assert (status, list_rules(result)) == (1, {"auth-log": []})
         report = nodes.garrison("w1", "quiet").stdout
-        assert re.search(r"\nsystem-log +[1-9]", report) and "audit-commands" not in report
+        assert re.search(r"\nsystem-log +[1-9]", report) and not re.search("auth-log|audit-", report)
         nodes["m1"].kill()
         status, result = run_selftest(nodes, "1", lambda _: None, "--source=auth-log", "--wait=0")
         assert status == 2 and result["faults"][0].startswith("m1: ")

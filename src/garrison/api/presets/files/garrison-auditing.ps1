@@ -15,7 +15,7 @@ function Invoke-Program($Program) {
 
 function Set-Value($Key, $Name, $Value) {
     if (-not (Test-Path $Key)) { New-Item $Key -Force | Out-Null }
-    Set-ItemProperty $Key -Name $Name -Value $Value
+    New-ItemProperty $Key -Name $Name -Value $Value -Force | Out-Null
 }
 
 function Add-AuditRule($Path, $Rule) {
@@ -60,7 +60,7 @@ Set-Value 'HKLM:\SOFTWARE\Microsoft\Windows\CurrentVersion\Policies\System\Audit
 foreach ($key in 'HKLM:\SOFTWARE\Policies\Microsoft\Windows\PowerShell', 'HKLM:\SOFTWARE\Policies\Microsoft\PowerShellCore') {
     Set-Value "$key\ScriptBlockLogging" EnableScriptBlockLogging 1
     Set-Value "$key\ModuleLogging" EnableModuleLogging 1
-    Set-Value "$key\ModuleLogging\ModuleNames" 'All' '*'
+    Set-Value "$key\ModuleLogging\ModuleNames" '*' '*'
 }
 
 # Changed values (4657) of the autostart keys, and of an empty key for "garrison agents selftest".
