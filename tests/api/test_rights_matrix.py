@@ -67,6 +67,7 @@ VALUES = {
     "rule:id": "100",
 }
 OTHERS = {
+    "preset": "linux-server",
     "file_path": "agent.wpk",
     "output": "mail",
     "component": "com",

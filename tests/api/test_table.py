@@ -32,6 +32,7 @@ PATH_VALUES = {
     "field": "name",
     "agent_id": "001",
     "group_id": "default",
+    "preset": "linux-server",
     "node_id": "node02",
     "component": "com",
     "configuration": "cluster",

@@ -327,11 +327,14 @@ def _reports(word: str) -> dict[str, Any]:
     technique = item | {"id": word.replace(".", "")}
     rule = item | {"id": 7, "data": {"state": "no_data", "reason": "source", "cause": word}}
     row = item | {"top_rules": [rule], "alerting_rules": [7]}
+    source = {"name": word, "rules": 2, "wakes": 1}
+    lacking = {"has_events": False, "sources": [source], "wakes": 1, "hosts": {"001": word}}
     return {
         "GET /x/v1/attack": head
         | {
             "attack_version": "19",
             "check": None,
+            "hosts": {"checked": 1, "lacking": [lacking]},
             "is_in_matrix": False,
             "technique": technique,
             "rules": [rule],

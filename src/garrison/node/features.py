@@ -92,7 +92,7 @@ class Features:
             nodes=self._node_names,
             agents=data.registry.agents,
             restricted_agents=self._list_restricted_agents,
-            uname=lambda agent_id: (status := data.status_table.get(agent_id)) and status.uname,
+            uname=lambda agent_id: status.uname if (status := data.status_table.get(agent_id)) else None,
             coverage=self.history_copies.plan_coverage,
             is_live=lambda node: node == context.node_name or data.presence.is_live(node),
         )

@@ -88,7 +88,7 @@ def collect_host_sources(rows: Iterable[Sequence[str]]) -> dict[str, set[str]]:
 
 def count_source_readers(program: Program) -> tuple[SourceReaders, ...]:
     """Return the number of XML and Sigma rules that can alert, for each combination of sources."""
-    everything: _Reach = {_OTHER_LOGS: None} | {source.name: source.ids for source in SOURCES}
+    everything: _Reach = {_OTHER_LOGS: None, **{source.name: source.ids for source in SOURCES}}
     reaches: dict[Rule, _Reach] = {}
     for rule, parents in map_rule_parents(program.list_root_rules()).items():
         reaches[rule] = _narrow_reach(
