@@ -33,11 +33,16 @@ SERVERS = "cases/logs-of-servers.jsonl"
 def main(arguments: Sequence[str] | None = None) -> int:
     """Print the table; return 2 without the reference data."""
     parser = argparse.ArgumentParser(prog="benchmarks.detection", description=__doc__.partition("\n")[0])
-    parser.add_argument("--misses", action="store_true", help="name the recordings that the starter rules miss")
+    parser.add_argument(
+        "--misses", action="store_true", help="name the recordings that the starter rules miss"
+    )
     options = parser.parse_args(arguments)
     for name in (*ATTACKS.values(), SERVERS, "sigma", "ruleset/full"):
         if not (ROOT / name).exists():
-            print(f"{ROOT / name} is missing: put the reference data at ../shared, or set GARRISON_REFERENCE", file=sys.stderr)
+            print(
+                f"{ROOT / name} is missing: put the reference data at ../shared, or set GARRISON_REFERENCE",
+                file=sys.stderr,
+            )
             return 2
     programs = _compile_rulesets()
     columns = [_judge(program) for program in programs.values()]

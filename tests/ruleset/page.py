@@ -21,12 +21,41 @@ HEAD = """# The starter ruleset
 
 Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Linux systems and common services, network devices, cloud audit logs, commands from auditd and laurel, Falco, osquery, Windows events, the agents' modules, and the cluster itself. The file formats are those of Wazuh 4.x, with [a few additions](writing-rules.md). You can use your own ruleset instead of this one, or both together, with the options in `<ruleset>`.
 
+## What it detects
+
+`make bench-detection` prints this table. The rules were written with these recordings in view, so expect less on others.
+
+| an alert of level 7 or more | stock rules | starter | starter and SigmaHQ |
+| --- | --- | --- | --- |
+| 122 recorded attacks on Windows | 12 % | 77 % | 81 % |
+| 41 CloudTrail calls from real attacks; many are ordinary work too | 0 % | 17 % | 17 % |
+| alerts for 784 Windows events that no Sigma rule matches | 2 | 1 | 1 |
+| 92 cases of 18 real servers, judged right at any level | 25 % | 100 % | 100 % |
+
+**The rules see only what the hosts send.** With a stock agent's defaults, most Windows rules get no event. [Presets](host-sources.md) switch the sources on, and a self-test proves them.
+
+**It does not detect:**
+
+* a single ordinary command that explores a host, such as `net view`; five different ones in two minutes raise an alert;
+* a forged Kerberos ticket, or a single service ticket with weak encryption (level 6);
+* fewer than eight guesses at a password, or a login with a stolen one;
+* libraries that a program loads from its own folder, most injection into processes, and traffic to an attacker's server;
+* a renamed program on Linux, or in event 4688 if its arguments tell nothing;
+* commands of administration inside a script file of PowerShell, unless they start a process or change a watched key;
+* a program that is named like an installer: its tasks, services and firewall rules get level 5.
+
+No rule was tried on a live Windows host. The Windows tests are recorded events, and events that follow Microsoft's documentation.
+
+## How to read the rules
+
 * **Ids**: 1 to 9 are the roots of the event categories, and 200000 to 209999 are the rules below. Use 100000 to 120000 for your own.
 * **Together with another ruleset**: [install it by name](rule-sets.md), or name the folders of both in `<ruleset>`. The other ruleset then gives the same verdicts as alone, and this one [adds alerts](layers.md) where it says more. Your decoders and your ids come first ([details](writing-rules.md#your-files-and-the-starter-ruleset)).
 * **Levels**: 0 is silent, 2 is recorded, 3 is a normal event, and 5 is a failure or a refusal. 7 and 8 need a look, 10 is a series that forms an attack, and 12 or more needs action at once.
 * **One attack, few alerts**: a rule with a value under "throttled by" alerts once an hour for that value. It alerts again when the level rises, and after 1,000 and 10,000 events. These alerts show the count in `data.throttle.count`. A brute force raises one alert of level 10, after the level 5 alert for its first guess ([reasons](decisions/031-rules-for-current-software.md)).
 * **Common fields**: the source address is `srcip` for every product. `dstuser` is the account that is used or changed, and `srcuser` is the acting user. sshd keeps an unknown user in `srcuser`. The product's own field names stay too.
-* **Commands**: auditd must record them, for example with `-a always,exit -F arch=b64 -S execve,execveat -k exec`. Under such a key, an ordinary command raises no alert. The rules know only the command line, so a renamed program escapes them. Configuration tools and deployment accounts need exceptions. A rule for an attack comes before your own rules below 202100.
+* **Ordinary cause**: the work that can trigger a rule without an attack. Alerts have it in `rule.info`.
+* **Lists** hold the names of programs, keys and rights, and [you can extend them](writing-rules.md#extend-the-starters-lists).
+* **Commands**: sudo, doas and pkexec log theirs. auditd must record all others, for example with `-a always,exit -F arch=b64 -S execve,execveat -k exec`. Under such a key, an ordinary command raises no alert. The rules know only the command line, so a renamed program escapes them. Configuration tools and deployment accounts need exceptions. A rule for an attack comes before your own rules below 202100.
 * **Rules without a row below** raise no alert. They collect the messages of one program.
 * **ATT&CK**: alerts show the names of techniques and tactics of version 19. `rule.mitre.id` keeps every id of the rule, also an unknown one. A revoked id gets the names of its last successor, and `rule.mitre.current_id` has that successor. `scripts/attack-table` updates the table of names.
 * **Compliance groups** (`pci_dss_...`, `nist_800_53_...`) are not in the tables. Alerts contain them.
@@ -106,7 +135,10 @@ def _part(name: str, title: str, text: str, rows: list[str]) -> str:
     """One file: its name, its first comment, and its rules."""
     comment = re.match(r"\s*<!--(.*?)-->", text, re.DOTALL)
     says = " ".join(comment[1].split()) if comment else ""
-    head = "| id | level | description | after | throttled by | ATT&CK | groups |\n|" + " --- |" * 7
+    head = (
+        "| id | level | description | ordinary cause | after | throttled by | ATT&CK | groups |\n|"
+        + " --- |" * 8
+    )
     return "\n".join([f"## {title}", "", f"`{name}`: {says}", "", head, *rows]) + "\n"
 
 
@@ -124,6 +156,7 @@ def _row(group: RuleElementNode, rule: RuleElementNode) -> str:
         (rule.get_attribute("id") or b"").decode(),
         (rule.get_attribute("level") or b"").decode(),
         said["description"],
+        said.get("info", ""),
         _after(rule, said),
         (said["throttle"].replace("|", " or ") or "host") if "throttle" in said else "",
         ", ".join(techniques),

@@ -25,7 +25,10 @@ def judge_attacks(program: Program, path: Path) -> dict[str, bool]:
     results = {}
     for row in map(json.loads, lzma.decompress(path.read_bytes()).splitlines()):
         sessions = (
-            [Arrival(session["queue"], session["location"].encode(), log.encode(), START) for log in session["log"]]
+            [
+                Arrival(session["queue"], session["location"].encode(), log.encode(), START)
+                for log in session["log"]
+            ]
             for session in row["sessions"]
         )
         results[row["id"]] = any(_list_alerts(program, session) for session in sessions)

@@ -18,7 +18,9 @@ from tests.ruleset.windows_events import build_message
 
 def test_file_of_a_site_adds_a_key_switches_one_off_and_keeps_the_others(tmp_path: Path) -> None:
     (tmp_path / "etc/lists").mkdir(parents=True)
-    (tmp_path / "etc/lists/starter-windows-commands").write_text("# ours: two\nInvoke-Ours:attacks\nPOWERVIEW:allowed")
+    (tmp_path / "etc/lists/starter-windows-commands").write_text(
+        "# ours: two\nInvoke-Ours:attacks\nPOWERVIEW:allowed"
+    )
     config = RulesetConfig(
         decoder_dirs=(FolderConfig(path=str(FOLDER / "decoders")),),
         rule_dirs=(FolderConfig(path=str(FOLDER / "rules")),),

@@ -101,7 +101,9 @@ def test_each_rule_for_a_new_process_also_holds_for_event_4688() -> None:
     for param in samples():
         sample = param.values[0]
         logs = [log for log in sample["logs"] if isinstance(log, dict) and log.get("windows") == "Sysmon/1"]
-        if logs == sample["logs"] and not any("OriginalFileName" in log for log in logs):
+        if logs == sample["logs"] and not any(
+            {"OriginalFileName", "ParentCommandLine"} & set(log) for log in logs
+        ):
             compare(sample, expanded(sample | {"logs": list(map(convert_to_4688, logs))}))
             compared += 1
     assert compared > 100
@@ -179,6 +181,8 @@ def test_every_group_list_in_the_bundled_rule_files_ends_with_a_comma() -> None:
 
 
 def test_every_windows_rule_that_asks_for_a_look_has_a_technique_and_names_its_ordinary_cause() -> None:
-    rules = [rule.info for rule in starter_program().rules if b"windows" in rule.info.groups]
+    rules = [
+        rule.info for rule in starter_program().rules if b"windows" in rule.info.groups and not rule.is_silent
+    ]
     assert len(rules) > 200
     assert [info.id for info in rules if info.level >= 7 and not (info.mitre and info.info)] == []

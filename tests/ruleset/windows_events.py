@@ -29,7 +29,9 @@ def build_message(event: dict[str, Any]) -> str:
     )
     data = [f"<Data>{escape(text)}</Data>" for text in values.pop("Data", ())]
     data += [f"<Data Name='{name}'>{escape(text)}</Data>" for name, text in values.items()]
-    return json.dumps({"Event": f"<Event><System>{system}</System><EventData>{''.join(data)}</EventData></Event>"})
+    return json.dumps(
+        {"Event": f"<Event><System>{system}</System><EventData>{''.join(data)}</EventData></Event>"}
+    )
 
 
 def convert_to_4688(process: dict[str, Any]) -> dict[str, Any]:

@@ -427,7 +427,9 @@ def _parse_alias_element(element: RuleElementNode, draft: RuleDraft) -> None:
         expected = "put the wanted part into brackets, as in user=(\\w+)"
         draft.report.error(element.spot, "the pattern of <alias> has no group", expected)
     else:
-        pattern = source and compile_pattern_or_report_error(source, PCRE2, element.spot, "<alias>", draft.report)
+        pattern = source and compile_pattern_or_report_error(
+            source, PCRE2, element.spot, "<alias>", draft.report
+        )
         draft.rule.aliases += (Alias(name, sources, pattern or None, decode is not None),)
 
 

@@ -363,11 +363,11 @@
     <if_sid>203099</if_sid>
     <field name="win.system.channel" type="osmatch">^Setup$</field>
     <field name="win.system.eventID" type="osmatch">^8$</field>
-    <regex type="pcre2">(?i)"updateName":"(?:Windows-Defender|IsolatedUserMode)</regex>
+    <regex type="pcre2">(?i)"updateName":"(?:Windows-Defender(?:-Features)?|IsolatedUserMode|Microsoft-Hyper-V-Hypervisor)"</regex>
     <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a feature that protects $(win.system.computer) is being removed.</description>
-    <info type="text">A server gets another antivirus product.</info>
+    <info type="text">A server gets another antivirus product, or a developer needs another hypervisor.</info>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
   </rule>

@@ -223,6 +223,7 @@
 
   <rule id="203203" level="7">
     <if_sid>206407</if_sid>
+    <match type="pcre2" negate="yes">(?i)"(?:details|newValue)":"(?:\\+")?[A-Z]:\\+(?:Program Files(?: \(x86\))?|Users\\+[^\\]+\\+AppData\\+Local)\\+[^TP\\][^".]{0,200}\.exe</match>
     <regex type="pcre2">(?i)"(?:details|newValue)":"(?:[^"\\]|\\.)*?(?:\b(?:powershell|pwsh|mshta|[wc]script)\b|\.(?:vb[se]|jse?|ps1|hta|bat)\b|\\\\(?:Users\\+Public|PerfLogs|Windows\\+Tasks)\\|\\\\AppData\\+Roaming\\+[^\\]+\.exe)|\\Run\\+[^"]*","details":"(?:[^"\\]|\\.)*?\\\\Temp\\|"(?:image|processName)":"[^"]*\\(?:(?:reg|powershell|pwsh|mshta|[wc]script|winword|excel)\.exe"|Users\\+Public\\)</regex>
     <throttle timeframe="3600">registry_key, win.eventdata.registry_data?, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -330,7 +331,7 @@
     <field name="win.eventdata.signed" type="osmatch">^false$</field>
     <field name="win.eventdata.signatureStatus" type="osmatch">^Unavailable$</field>
     <field name="win.eventdata.imageLoaded" type="pcre2" negate="yes">(?i)^C:\\+Program Files</field>
-    <throttle timeframe="3600">win.eventdata.imageLoaded, win.system.computer?</throttle>
+    <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: LSASS loaded the unsigned library $(win.eventdata.imageLoaded).</description>
     <info type="text">A password filter of your own is unsigned.</info>

@@ -13,7 +13,7 @@
     <field name="win.system.eventID" type="osmatch">^1$|^4688$|^4104$|^4103$|^800$|^400$</field>
     <field name="win.system.channel" type="osmatch">^Security$|^Microsoft-Windows-Sysmon/Operational$|^Microsoft-Windows-PowerShell/Operational$|^PowerShellCore/Operational$|^Windows PowerShell$</field>
     <alias name="command">win.eventdata.commandLine, win.eventdata.scriptBlockText</alias>
-    <alias name="command" pattern="(?s)^(?!CommandInvocation\((?:Out-|PSConsole|Write-|Format-|Set-StrictMode))(.+)">win.eventdata.payload</alias>
+    <alias name="command" pattern="(?s)^(?!CommandInvocation\((?:Out-|PSConsole|Write-|Format-|Set-StrictMode|Export-ModuleMember|(?:Set|New)-Alias|Get-(?:Command|Help)))(.+)">win.eventdata.payload</alias>
     <alias name="command" pattern="(?s)^Available, None, .{0,600}?HostApplication=(.*?)\sEngineVersion=|^(.*?),\s+DetailSequence=">win.eventdata.data</alias>
     <alias name="image">win.eventdata.image, win.eventdata.newProcessName</alias>
     <alias name="parent_image">win.eventdata.parentImage, win.eventdata.parentProcessName</alias>
@@ -23,7 +23,7 @@
 
   <rule id="203223" level="12">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\bdelete +(?:shadows|catalog|systemstatebackup)\b|\bresize +shadowstorage|shadowcopy.{0,60}(?:delete|Remove-(?:Wmi|Cim))|wbadmin.{0,20}delete|recoveryenabled +no|bootstatuspolicy +ignoreallfailures|Disable-ComputerRestore|SystemRestore\\SR.{0,20}/disable|/delete .{0,60}SystemRestore\\SR</field>
+    <field name="command" type="pcre2">(?i)\bdelete +(?:shadows|catalog|systemstatebackup)\b|\bresize +shadowstorage|shadowcopy.{0,60}(?:delete|Remove-(?:Wmi|Cim))|wbadmin.{0,20}delete|recoveryenabled +no|bootstatuspolicy +ignoreallfailures|Disable-ComputerRestore(?: +[-"\x27\w]|\))|SystemRestore\\SR.{0,20}/disable|/delete .{0,60}SystemRestore\\SR</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) deletes backups or disables recovery.</description>
@@ -136,7 +136,7 @@
 
   <rule id="206006" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)auditpol.{0,80}(?:/clear|/remove)|/(?:success|failure):disable|wevtutil(?:\.exe)?"? +(?:sl|set-log) .{0,120}/e(?:nabled)?:false|logman.{0,20} (?:stop|delete|update) .{0,60}(?:EventLog-|Defender|Sysmon)|Remove-EtwTraceProvider|/dontLog:true</field>
+    <field name="command" type="pcre2">(?i)auditpol.{0,80}(?:/clear|/remove)|/(?:success|failure):disable|wevtutil(?:\.exe)?"? +(?:sl|set-log) .{0,120}/e(?:nabled)?:false|logman.{0,20} (?:stop|delete|update) .{0,60}(?:EventLog-|Defender|Sysmon)|Remove-EtwTraceProvider(?: +-|\))|/dontLog:true</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) switches logging off.</description>
@@ -306,13 +306,13 @@
   -->
   <rule id="206100" level="8" noalert="1">
     <if_sid>203220</if_sid>
-    <regex type="pcre2" negate="yes">"channel":"[^"]*PowerShell.*(?:"path":"|"messageTotal":"(?:[2-9]|\d\d)|Script ?Name ?= ?[A-Z]:|\$__cmdletization)</regex>
+    <regex type="pcre2" negate="yes">"channel":"[^"]*PowerShell.*(?:"path":"|"messageTotal":"(?:[2-9]|\d\d)|Script ?Name ?= ?[A-Z]:|\$__cmdletization|Export-ModuleMember)</regex>
     <description>Windows: all new processes, and the commands of PowerShell that come from no script file.</description>
   </rule>
 
   <rule id="206101" level="8">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)scrobj\.dll|regsvr32(?:\.exe)?"? +.{0,200}\.(?:jpe?g|png|gif|txt|dat|tmp|log|bin)\b|\bmshta(?:\.exe)?"? +.{0,200}\.hta\b|\bcmstp(?:\.exe)?"? +.{0,80}\.inf|/INJECTRUNNING|\bodbcconf(?:\.exe)?"? +.{0,60}(?:regsvr|\.rsp)|/format:.{0,200}\.xsl|\bmsxsl(?:\.exe)?"? +|\bhh(?:\.exe)?"? +.{0,200}(?:-decompile|\\(?:Temp|Downloads)\\)|\bmsdt(?:\.exe)?"? +.{0,200}(?:IT_BrowseForFile|PCWDiagnostic.{0,200}\$\()|\bmsiexec(?:\.exe)?"? +.{0,20}[-/][yz] |\bInfDefaultInstall(?:\.exe)?"? +|Register-CimProvider.{0,20}-path|SyncAppvPublishingServer.{0,20};|pubprn\.vbs.{0,60}script:|\bwuauclt(?:\.exe)?"? +.{0,20}/UpdateDeploymentProvider +[A-Z]:|Workflow\.Compiler|\bdiskshadow(?:\.exe)?"? +[-/]s |\bmmc(?:\.exe)?"? +.{0,200}\\(?:Temp|Downloads)\\.{0,80}\.msc|manage-bde\.wsf|winrm(?:\.vbs)?(?:\.exe)?"? +i(?:nvoke)? +create|\\Framework(?:64)?\\v[\d.]+\\(?:msbuild|jsc)(?:\.exe)?"? +\S</field>
+    <field name="command" type="pcre2">(?i)scrobj\.dll|regsvr32(?:\.exe)?"? +.{0,200}\.(?:jpe?g|png|gif|txt|dat|tmp|log|bin)\b|\bmshta(?:\.exe)?"? +.{0,200}\.hta\b|\bcmstp(?:\.exe)?"? +.{0,80}\.inf|/INJECTRUNNING|\bodbcconf(?:\.exe)?"? +.{0,60}(?:regsvr|\.rsp)|/format:.{0,200}\.xsl|\bmsxsl(?:\.exe)?"? +|\bhh(?:\.exe)?"? +.{0,200}(?:-decompile|\\(?:Temp|Downloads)\\)|\bmsdt(?:\.exe)?"? +.{0,200}(?:IT_BrowseForFile|PCWDiagnostic.{0,200}\$\()|\bmsiexec(?:\.exe)?"? +.{0,20}[-/][yz] |\bInfDefaultInstall(?:\.exe)?"? +|Register-CimProvider.{0,20}-path|SyncAppvPublishingServer.{0,20};|pubprn\.vbs.{0,60}script:|\bwuauclt(?:\.exe)?"? +.{0,20}/UpdateDeploymentProvider +[A-Z]:\\[^W]|Workflow\.Compiler|\bdiskshadow(?:\.exe)?"? +[-/]s |\bmmc(?:\.exe)?"? +.{0,200}\\(?:Temp|Downloads)\\.{0,80}\.msc|manage-bde\.wsf|winrm(?:\.vbs)?(?:\.exe)?"? +i(?:nvoke)? +create|\\Framework(?:64)?\\v[\d.]+\\(?:msbuild|jsc)(?:\.exe)?"? +\S</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) makes a signed program of Windows run foreign code.</description>
@@ -323,7 +323,8 @@
 
   <rule id="206102" level="8">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:advpack|ieadvpack)(?:\.dll)?"? *, *(?:LaunchINFSection|RegisterOCX)|(?:setupapi|syssetup)(?:\.dll)?"? *, *\w*Inf\w+ .{0,40}(?:\.\\|\\(?:Users|Temp)\\)|pcwutl(?:\.dll)?, *LaunchApplication|zipfldr(?:\.dll)?, *RouteTheCall|url(?:\.dll)?, *(?:OpenURL|FileProtocolHandler) +"?(?:file:|\S+\.(?:exe|hta)\b)|ShellExec_RunDLL|desk\.cpl, *InstallScreenSaver|mshtml.{0,20}RunHTMLApplication|keymgr(?:\.dll)?, *KRShowKeyMgr|rundll32(?:\.exe)?"? +"?[^,]{1,200}(?:\.(?:jpe?g|png|gif|txt|dat|log|bin)"? *,|, *#\d)|rundll32(?:\.exe)?"? +["\x27]?\\\\[\w.-]+[@\\]|Control_RunDLL .{0,20}\\(?:ProgramData|Users)\\</field>
+    <field name="command" type="pcre2" negate="yes">(?i)(?:\\Windows|%windir%|%SystemRoot%)\\(?:system32|inf|SysWOW64)\\\w+\.inf</field>
+    <field name="command" type="pcre2">(?i)\b(?:advpack|ieadvpack)(?:\.dll)?"? *, *(?:LaunchINFSection|RegisterOCX)|(?:setupapi|syssetup)(?:\.dll)?"? *, *\w*Inf\w+ .{0,40}(?:\.\\|\\(?:Users|Temp)\\)|pcwutl(?:\.dll)?, *LaunchApplication|zipfldr(?:\.dll)?, *RouteTheCall|url(?:\.dll)?, *(?:OpenURL|FileProtocolHandler) +"?(?:file:|\S+\.(?:exe|hta)\b)|ShellExec_RunDLL|desk\.cpl, *InstallScreenSaver|mshtml.{0,20}RunHTMLApplication|keymgr(?:\.dll)?, *KRShowKeyMgr|rundll32(?:\.exe)?"? +"?(?:[^,]{1,200}\.(?:jpe?g|png|gif|txt|dat|log|bin)"? *,|(?:[^,:%]{1,80}|[A-Z]:\\[^WP,][^,]{0,200}), *#\d)|rundll32(?:\.exe)?"? +["\x27]?\\\\[\w.-]+[@\\]|Control_RunDLL .{0,20}\\(?:ProgramData|Users)\\</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) makes rundll32 start a program, a script or a disguised library.</description>
@@ -773,14 +774,25 @@
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
-  <!-- The next two rules lower the level for installers. They judge by names and folders, so the alert stays. -->
+  <!-- The next three rules lower the level for installers. They judge by names and folders, so the alert stays. -->
   <rule id="206198" level="5">
-    <if_sid>203226, 206103, 206105, 206123, 206124, 206125, 206128, 206136, 206112, 206113, 206114, 206115, 206126, 206101, 206116</if_sid>
-    <field name="parent_image" type="pcre2">(?i)^[A-Z]:\\(?:Program Files(?: \(x86\))?\\(?!PowerShell\\|WindowsApps\\Microsoft\.(?:PowerShell|WindowsTerminal))|Windows\\(?:System32|SysWOW64)\\(?:msiexec|drvinst)\.exe$|Windows\\Installer\\|.*(?:(?:setup|install|update|unins)[^\\]*\.exe|\.tmp)$)</field>
+    <if_sid>203226, 203229, 203231, 206101, 206102, 206103, 206104, 206105, 206110, 206112, 206113, 206114, 206115, 206116, 206119, 206120, 206121, 206122, 206123, 206124, 206125, 206126, 206128, 206129, 206136</if_sid>
+    <field name="parent_image" type="pcre2">(?i)^[A-Z]:\\(?:Program Files(?: \(x86\))?\\(?!PowerShell\\|WindowsApps\\Microsoft\.(?:PowerShell|WindowsTerminal))|Windows\\(?:System32|SysWOW64)\\(?:msiexec|drvinst)\.exe$|Windows\\Installer\\|Users\\[^\\]+\\AppData\\Local\\(?!Temp\\)[^\\]+\\|.*(?:(?:setup|install|update|unins)[^\\]*\.exe|\.tmp)$)</field>
     <throttle timeframe="3600">parent_image, command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the installer or installed program $(parent_image) changed the system with a command.</description>
     <info type="text">Installers create their tasks, services, accounts and firewall rules this way.</info>
+    <mitre><id>T1543</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="206197" level="5">
+    <if_sid>203226, 203229, 203231, 206101, 206102, 206103, 206104, 206105, 206110, 206112, 206113, 206114, 206115, 206116, 206119, 206120, 206121, 206122, 206123, 206124, 206125, 206126, 206128, 206129, 206136, 206135</if_sid>
+    <field name="win.eventdata.parentCommandLine" type="pcre2">(?i) /c +[\\"]*(?:call +[\\"]*)?[A-Z]:\\+Program Files(?: \(x86\))?\\[^&|.]{1,200}\.(?:bat|cmd)\b</field>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: the script of an installed program changed the system on $(win.system.computer) with a command.</description>
+    <info type="text">Installers run such scripts.</info>
     <mitre><id>T1543</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
