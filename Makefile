@@ -111,6 +111,7 @@ fuzz:
 
 bench-analysis: .venv/.installed
 	@$(PYTHON) -m benchmarks.analysis
+	@$(PYTHON) -m benchmarks.starter_cost
 
 bench-detection: .venv/.installed
 	@$(PYTHON) -m benchmarks.detection

@@ -24,16 +24,12 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from benchmarks.release.builds import BASELINE, Refused, extract_commit
-from benchmarks.release.streams import read_fleet
 from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.modules.stored_windows_event import is_agent_message, to_agent_message
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
-from garrison.ruleset import FOLDER
 from tests.support.reference import load_full_ruleset
 
 CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")
@@ -44,7 +40,6 @@ A_SECOND = 1_000
 """How many events come in a second of the arrivals' own time: a busy node, not one event a second."""
 
 BATCH_EVENTS = 500
-FLEET_EVENTS = 20_000
 
 MIN_EVENTS = 2_000
 """Shorter streams are repeated, so that a round is long enough to be measured."""
@@ -95,7 +90,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 0
     results = [measure(name, logs, program, wanted.rounds) for name, logs in streams]
     print(table(results))
-    compare_starter_rulesets(wanted.rounds)
     if wanted.json:
         figures = {
             "compile_cpu_s": cpu_s,
@@ -104,25 +98,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         }
         wanted.json.write_text(json.dumps(figures, indent=1) + "\n")
     return 0
-
-
-def compare_starter_rulesets(rounds: int) -> None:
-    """Print the cost of the stream `fleet` with today's starter ruleset, and with that of release 0.4.0."""
-    try:
-        former = extract_commit(BASELINE) / "src/garrison/ruleset"
-    except Refused as error:
-        print(f"the starter rulesets are not compared: {error}")
-        return
-    arrivals = read_fleet(FLEET_EVENTS)
-    analyzers = [
-        Analyzer(compile_program(load_ruleset_from_folder(folder)), host_name=b"manager")
-        for folder in (former, FOLDER)
-    ]
-    # The rulesets take turns, because the speed of a machine drifts. The first round warms up.
-    seconds = [[_timed(partial(_judge_all, one, arrivals))[1] for one in analyzers] for _ in range(3 * rounds + 1)][1:]
-    before, now = (1e6 * statistics.median(column) / len(arrivals) for column in zip(*seconds, strict=True))
-    ratio = statistics.median(new / old for old, new in seconds)
-    print(f"fleet with the starter rules: {now:.1f} us; with those of 0.4.0: {before:.1f} us; ratio {ratio:.2f}")
 
 
 def read_streams(reference: Path, program: Program) -> list[tuple[str, list[bytes]]]:
