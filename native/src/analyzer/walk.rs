@@ -16,7 +16,7 @@ use crate::event::Event;
 use crate::memory::IgnorePeriod;
 use crate::memory::windows::{Sighting, add_event, end_count, list_counted};
 use crate::patterns::literal::PreparedLog;
-use crate::rules::conditions::passes_all;
+use crate::rules::conditions::{SeenField, passes_all};
 use crate::rules::counts::{Plan, Plans, Search};
 use crate::rules::fields::fill_description;
 use crate::rules::{Child, Rule};
@@ -85,9 +85,9 @@ impl<'r, 'w> Walk<'r, 'w> {
         decoded_as.is_none() || decoded_as == self.decoder_number
     }
 
-    fn may_match(&self, child: &Child) -> bool {
+    fn may_match(&self, child: &Child, seen: &mut SeenField) -> bool {
         self.has_decoder(child.decoded_as)
-            && child.field_screen.is_none_or(|screen| screen.passes(self.event))
+            && child.field_screen.is_none_or(|screen| screen.passes(self.event, seen))
             && self.log.passes(&child.screen)
     }
 }
@@ -142,10 +142,12 @@ impl<'r> Evaluation<'r, '_> {
         }
         let tries_all = self.options.tries_all || self.trace.is_some();
         walk.depth += 1;
+        let mut seen = None;
         for child in &node.children {
-            if !(tries_all || walk.may_match(child)) {
+            if !(tries_all || walk.may_match(child, &mut seen)) {
                 continue;
             }
+            seen = None; // the child's aliases may add a field
             if let Some(found) = self.find_rule(walk, child.node)? {
                 walk.parent.get_or_insert(rule);
                 let search = ruleset.rules[ruleset.nodes[child.node].rule].search.as_ref();

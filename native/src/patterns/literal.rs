@@ -118,7 +118,7 @@ impl Screen {
     }
 }
 
-/// The starts that a matching text can have, as bits. A start is the first four bytes, or the whole of a shorter text.
+/// The starts that a matching text can have, two bits each. A start is the first four bytes, or the whole of a shorter text.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Starts(u64);
 
@@ -132,15 +132,22 @@ impl Starts {
             return Self::ANY;
         }
         let start = prefix.iter().take(Self::BYTES).fold(0u32, |start, byte| start << 8 | u32::from(byte | 0x20));
-        Self(1 << (start.wrapping_mul(0x9E37_79B1) >> 26))
+        let hash = start.wrapping_mul(0x9E37_79B1);
+        Self(1 << (hash >> 26) | 1 << (hash >> 20 & 63))
     }
 
     pub fn of_any(alternatives: impl Iterator<Item = Self>) -> Self {
         Self(alternatives.fold(0, |all, one| all | one.0))
     }
 
-    pub fn allows(self, text: &[u8]) -> bool {
-        self.0 & Self::of_prefix(text, true).0 != 0
+    /// Return the bits that all `texts` have; None without a text.
+    pub fn of_texts<'a>(texts: impl Iterator<Item = &'a [u8]>) -> Option<Self> {
+        texts.map(|text| Self::of_prefix(text, true)).reduce(|all, one| Self(all.0 & one.0))
+    }
+
+    /// Return False if none of the texts behind `of_texts` has one of these starts.
+    pub fn allows(self, texts: Self) -> bool {
+        self.0 & texts.0 == texts.0
     }
 }
 

@@ -63,10 +63,20 @@ pub struct FieldScreen {
 
 impl FieldScreen {
     /// Return False if the event surely fails the check.
-    pub fn passes(self, event: &Event) -> bool {
-        event.dynamic.iter().any(|(name, value)| name.hash == self.name_hash && self.starts.allows(value))
+    ///
+    /// `seen` keeps the last field and its starts for the next screen, because most siblings test the same field. The
+    /// caller clears it when the event may have changed.
+    pub fn passes(self, event: &Event, seen: &mut SeenField) -> bool {
+        let (_, starts) = *seen.insert(seen.filter(|field| field.0 == self.name_hash).unwrap_or_else(|| {
+            let fields = event.dynamic.iter().filter(|(name, _)| name.hash == self.name_hash);
+            (self.name_hash, Starts::of_texts(fields.map(|(_, value)| &value[..])))
+        }));
+        starts.is_some_and(|starts| self.starts.allows(starts))
     }
 }
+
+/// The hash of a field's name, and the start of its value if the event has the field.
+pub type SeenField = Option<(u32, Option<Starts>)>;
 
 /// The length of the network's addresses in bits, and its base and mask.
 #[derive(Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use aho_corasick::{AhoCorasick, BuildError};
+use aho_corasick::{AhoCorasick, AhoCorasickKind, BuildError};
 use bytes::Bytes;
 use serde::Deserialize;
 
@@ -13,6 +13,9 @@ use crate::patterns::Pattern;
 use crate::patterns::literal::Subject;
 use crate::patterns::work_limit::WorkLimit;
 use crate::text::Address;
+
+/// A DFA searches faster, but needs about 500 bytes for each byte of the keys. A longer list gets a smaller automaton.
+const MAX_DFA_KEY_BYTES: usize = 8_192;
 
 #[derive(Deserialize)]
 pub struct List {
@@ -38,7 +41,8 @@ impl TryFrom<(Vec<Bytes>, Vec<Bytes>)> for Words {
     type Error = BuildError;
 
     fn try_from((keys, values): (Vec<Bytes>, Vec<Bytes>)) -> Result<Self, BuildError> {
-        Ok(Self { keys: AhoCorasick::builder().ascii_case_insensitive(true).build(keys)?, values })
+        let kind = (keys.iter().map(Bytes::len).sum::<usize>() <= MAX_DFA_KEY_BYTES).then_some(AhoCorasickKind::DFA);
+        Ok(Self { keys: AhoCorasick::builder().ascii_case_insensitive(true).kind(kind).build(keys)?, values })
     }
 }
 

@@ -1,5 +1,6 @@
 <!--
   Server roles and further channels of Windows: SQL Server, DNS, Exchange, IIS, OpenSSH, Remote Desktop, BITS, the firewall.
+  The rules name the event first, because the core skips a rule quickly by the start of its first field.
 -->
 
 <group name="windows,windows_servers,">
@@ -12,8 +13,8 @@
   <!-- SQL Server writes its values as one text without names. -->
   <rule id="206301" level="0" noalert="1">
     <if_sid>203099</if_sid>
+    <field name="win.system.providerName" type="osmatch">^MSSQL</field>
     <field name="win.system.channel" type="osmatch">^Application$|^Security$</field>
-    <field name="win.system.providerName" type="pcre2">^MSSQL</field>
     <alias name="srcip" pattern="(?s)^.*\[CLIENT: ([^\]]{1,45})\]">win.eventdata.data</alias>
     <alias name="statement" pattern="(?s)(?:\s|\\n)statement:(.*)additional_information:">win.eventdata.data</alias>
     <alias name="srcuser" pattern="(?:\s|\\n)session_server_principal_name:(\S+)">win.eventdata.data</alias>
@@ -134,6 +135,7 @@
 
   <rule id="206311" level="12">
     <if_sid>203099</if_sid>
+    <field name="win.system.eventID" type="osmatch">^1$|^2$</field>
     <field name="win.system.providerName" type="osmatch">^Microsoft-Windows-Audit-CVE$</field>
     <throttle timeframe="3600">win.eventdata.cVEID?, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -182,8 +184,8 @@
 
   <rule id="206315" level="10">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^DNS Server$</field>
     <field name="win.system.eventID" type="osmatch">^150$|^770$</field>
+    <field name="win.system.channel" type="osmatch">^DNS Server$</field>
     <throttle timeframe="3600">win.eventdata.param1?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows DNS: the server loaded a plugin, or tried to: $(win.eventdata.param1).</description>
@@ -194,8 +196,8 @@
 
   <rule id="206316" level="7">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^DNS Server$</field>
     <field name="win.system.eventID" type="osmatch">^6004$</field>
+    <field name="win.system.channel" type="osmatch">^DNS Server$</field>
     <alias name="srcip">win.eventdata.param1</alias>
     <throttle timeframe="3600">srcip?, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -207,8 +209,8 @@
 
   <rule id="206317" level="8">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-DNSServer/Audit$</field>
     <field name="win.system.eventID" type="osmatch">^541$|^515$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-DNSServer/Audit$</field>
     <regex type="pcre2">(?i)"setting":"(?:\w*Log\w*|ServerLevelPluginDll|\w*GlobalQueryBlockList)"|"nAME":"(?:\*|wpad)[."]</regex>
     <throttle timeframe="3600">win.eventdata.setting?, win.eventdata.nAME?, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -260,8 +262,8 @@
 
   <rule id="206322" level="1">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-RemoteDesktopServices-RdpCoreTS/Operational$</field>
     <field name="win.system.eventID" type="osmatch">^131$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-RemoteDesktopServices-RdpCoreTS/Operational$</field>
     <alias name="srcip">win.eventdata.clientIP</alias>
     <options>no_full_log</options>
     <description>Windows: $(srcip) connected to the remote desktop.</description>
@@ -281,8 +283,8 @@
 
   <rule id="206324" level="7">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Bits-Client/Operational$</field>
     <field name="win.system.eventID" type="osmatch">^59$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Bits-Client/Operational$</field>
     <regex type="pcre2">(?i)"name":"BITS Transfer"|"url":"[^"?]*\.(?:ps1|bat|vbs|hta|scr)"</regex>
     <throttle timeframe="3600">win.eventdata.url?, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -294,8 +296,8 @@
 
   <rule id="206325" level="8">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Windows Firewall With Advanced Security/Firewall$</field>
     <field name="win.system.eventID" type="osmatch">^2003$|^2082$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Windows Firewall With Advanced Security/Firewall$</field>
     <field name="win.eventdata.settingType" type="osmatch">^1$</field>
     <field name="win.eventdata.settingValue" type="osmatch">^00000000$</field>
     <throttle timeframe="3600">win.system.computer?</throttle>
@@ -308,8 +310,8 @@
 
   <rule id="206326" level="7">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Windows Firewall With Advanced Security/Firewall$</field>
     <field name="win.system.eventID" type="osmatch">^2004$|^2071$|^2097$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Windows Firewall With Advanced Security/Firewall$</field>
     <field name="win.eventdata.action" type="osmatch">^3$</field>
     <field name="win.eventdata.applicationPath" type="pcre2">(?i)\\(?:Temp|Users\\+Public|PerfLogs|Windows\\+Tasks)\\</field>
     <list field="win.eventdata.modifyingApplication" lookup="contains_key_value" check_value="admin|remote|shell">etc/lists/starter-windows-programs</list>
@@ -323,8 +325,8 @@
 
   <rule id="206327" level="9">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-WMI-Activity/Operational$</field>
     <field name="win.system.eventID" type="osmatch">^5861$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-WMI-Activity/Operational$</field>
     <regex type="pcre2">(?:CommandLine|ActiveScript)EventConsumer</regex>
     <throttle timeframe="3600">win.operation_ESStoConsumerBinding.cONSUMER?, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -336,8 +338,8 @@
 
   <rule id="206328" level="8">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-PrintService/Admin$</field>
     <field name="win.system.eventID" type="osmatch">^808$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-PrintService/Admin$</field>
     <regex type="pcre2">(?i)spool\\+drivers\\+\w+\\+\d\\+(?:old\\+\d+\\+)?[^\\"]+\.dll","errorCode":"0x45a"</regex>
     <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -349,8 +351,8 @@
 
   <rule id="206329" level="7">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-BitLocker/BitLocker Management$</field>
     <field name="win.system.eventID" type="osmatch">^768$|^770$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-BitLocker/BitLocker Management$</field>
     <throttle timeframe="3600">win.eventdata.volumeMountPoint?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: BitLocker began to encrypt or decrypt $(win.eventdata.volumeMountPoint) on $(win.system.computer).</description>
@@ -361,8 +363,8 @@
 
   <rule id="206330" level="8">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Setup$</field>
     <field name="win.system.eventID" type="osmatch">^8$</field>
+    <field name="win.system.channel" type="osmatch">^Setup$</field>
     <regex type="pcre2">(?i)"updateName":"(?:Windows-Defender(?:-Features)?|IsolatedUserMode|Microsoft-Hyper-V-Hypervisor)"</regex>
     <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -374,8 +376,8 @@
 
   <rule id="206331" level="7">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="osmatch">^Microsoft-IIS-Configuration/Operational$</field>
     <field name="win.system.eventID" type="osmatch">^29$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-IIS-Configuration/Operational$</field>
     <field name="win.eventdata.configuration" type="pcre2">(?i)/(?:globalModules|modules)/add|/httpLogging/@dontLog</field>
     <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
