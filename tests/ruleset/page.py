@@ -42,7 +42,7 @@ Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Li
 * libraries that a program loads from its own folder, most injection into processes, and traffic to an attacker's server;
 * a renamed program on Linux, or in event 4688 if its arguments tell nothing;
 * commands of administration inside a script file of PowerShell, unless they start a process or change a watched key;
-* a program that is named like an installer: its tasks, services and firewall rules get level 5.
+* a program that is named like an installer: its tasks, services and firewall rules get level 5, and so does its look at LSASS with the rights that list processes.
 
 No rule was tried on a live Windows host. The Windows tests are recorded events, and events that follow Microsoft's documentation.
 

@@ -191,6 +191,16 @@
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
+  <rule id="207533" level="10">
+    <if_sid>200731</if_sid>
+    <list field="user" lookup="contains_key_value" check_value="web_account">etc/lists/starter-linux</list>
+    <throttle timeframe="3600">dstuser</throttle>
+    <description>cron: $(dstuser), the account of a web server, changed a crontab.</description>
+    <info type="text">A web application plans its own jobs.</info>
+    <mitre><id>T1053.003</id><id>T1505.003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
   <rule id="200733" level="8">
     <if_sid>200730</if_sid>
     <action type="pcre2">^CMD$</action>

@@ -150,6 +150,19 @@
     <group>suspicious_process,</group>
   </rule>
 
+  <!-- auditd's own file has the user and the arguments in separate lines, so 205522 cannot see both. -->
+  <rule id="207531" level="8">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^SYSCALL$</field>
+    <field name="audit.exe" type="pcre2">/(?:whoami|id|ifconfig|netstat|nc(?:\.\w+)?|ncat|socat\d?)$</field>
+    <regex type="pcre2"> syscall=(?:59|221|execve) .* uid=(?:33|48) </regex>
+    <throttle timeframe="3600">audit.exe</throttle>
+    <description>auditd: the account of a web server ran $(audit.exe).</description>
+    <info type="text">A web application shows the state of its host.</info>
+    <mitre><id>T1505.003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
   <rule id="202114" level="0">
     <if_sid>202100</if_sid>
     <field name="audit.type" type="osmatch">^EXECVE$|^CWD$|^PATH$|^PROCTITLE$|^SOCKADDR$|^EOE$</field>

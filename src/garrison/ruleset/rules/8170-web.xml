@@ -20,7 +20,7 @@
 
   <rule id="201001" level="7">
     <if_sid>201000</if_sid>
-    <field name="plain_url" type="pcre2">(?i)(?:\.|\xc0\xae){2};?(?:[/\\]|\xc0\xaf)+(?:\.|\xc0\xae){2}|/etc/(?:passwd|shadow|hosts)\b|(?:win|boot|system)\.ini\b|/proc/self/|169\.254\.169\.254/|metadata\.google\.internal|=file:///</field>
+    <field name="plain_url" type="pcre2">(?i)(?:\.|\xc0\xae){2};?(?:[/\\]|\xc0\xaf)+(?:\.|\xc0\xae){2}|/etc/(?:passwd|shadow|hosts)(?:$|[^\w.-])|(?:win|boot|system)\.ini\b|/proc/self/|169\.254\.169\.254/|metadata\.google\.internal|=file:///</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to read files outside the site.</description>
     <mitre>
@@ -32,7 +32,7 @@
 
   <rule id="201002" level="7">
     <if_sid>201000</if_sid>
-    <field name="plain_url" type="pcre2">(?i)union(?:[\s\xa0(]|/\*.{0,32}?\*/|/\*!\d*|\*/)+(?:(?:all|distinct)(?:[\s\xa0(]|/\*\*/)+)?select|['"]\)*(?:\s|/\*\*/)*(?:or|and)(?:[\s(]|/\*\*/)+\S{0,32}? ?(?:=|like\b)|\d\)*(?:\s|/\*\*/)+(?:or|and)(?:\s|/\*\*/)+\d+ ?= ?\d|;\s*drop\s+table|information_schema|'[)\s]*(?:--(?:[\s\x26-]|$)|order\s+by)|xp_cmdshell|\b(?:sleep|benchmark|pg_sleep|extractvalue|updatexml|load_file)\(|waitfor\s+delay|\binto\s+(?:out|dump)file|\[\$(?:ne|where|regex)\]=</field>
+    <field name="plain_url" type="pcre2">(?i)union(?:[\s\xa0(]|/\*.{0,32}?\*/|/\*!\d*|\*/)+(?:(?:all|distinct)(?:[\s\xa0(]|/\*\*/)+)?select|['"]\)*(?:\s|/\*\*/)*(?:or|and)(?:[\s(]|/\*\*/)+[^\s\x26]{0,32}? ?(?:=|like\b)|\d\)*(?:\s|/\*\*/)+(?:or|and)(?:\s|/\*\*/)+\d+ ?= ?\d|;\s*drop\s+table|information_schema|'[)\s]*(?:--(?:[\s\x26-]|$)|order\s+by)|xp_cmdshell|\b(?:sleep|benchmark|pg_sleep|extractvalue|updatexml|load_file)\(|waitfor\s+delay|\binto\s+(?:out|dump)file|\[\$(?:ne|where|regex)\]=</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to inject SQL.</description>
     <mitre>
@@ -43,7 +43,7 @@
 
   <rule id="201003" level="7">
     <if_sid>201000</if_sid>
-    <field name="plain_url" type="pcre2">(?i)(?:\x3c|\x26lt;|\x26#(?:60|x3c);?|\\u003c)\s*/?(?:script|svg|img|iframe|body|object)|javascript:|\bon(?:error|load|mouseover|focus|toggle)=|document\.cookie</field>
+    <field name="plain_url" type="pcre2">(?i)(?:\x3c|\x26lt;|\x26#(?:60|x3c);?|\\u003c)\s*/?(?:script|svg|img|iframe|body|object)|javascript:|[^?\x26\w]on(?:error|load|mouseover|focus|toggle)=|document\.cookie</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to inject a script.</description>
     <mitre>
@@ -66,7 +66,7 @@
 
   <rule id="201005" level="8">
     <if_sid>201000</if_sid>
-    <field name="plain_url" type="pcre2">(?i)(?:[;|`\n]|\x26\x26|\$\()\s*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping|sleep|nslookup|python3?|perl)(?:[\s;|\x26)`]|\$\{?IFS|$)|\$\{IFS\}|php://(?:input|filter)|expect://|auto_prepend_file|[?\x26](?:cmd|exec|command)=(?:whoami|id|uname|cat|ls|wget|curl)(?:[\s;\x26]|$)|invokefunction|class\.module\.classLoader|java\.lang\.Runtime|allow_url_include|data:[^,]{0,32};base64|\x3c\?php|\b(?:system|passthru|shell_exec)\(|\{\{[^}]{0,64}(?:__\w+__|\d\*\d)|\$\{\d+\*\d+\}</field>
+    <field name="plain_url" type="pcre2">(?i)(?:[;|`\n]|\x26\x26|\$\()\s*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping|sleep|nslookup|python3?|perl)(?:[\s;|\x26)`]|\$\{?IFS|$)|\$\{IFS\}|php://(?:input|filter)|expect://|auto_prepend_file|[?\x26](?:cmd|exec|command)=(?:whoami|id|uname|cat|wget|curl)(?:[\s;\x26]|$)|[?\x26](?:cmd|exec|command)=ls(?:[\s;]|$)|invokefunction|class\.module\.classLoader|java\.lang\.Runtime|allow_url_include|=data:/*(?:text|application|;)[^,]{0,32}base64|\x3c\?php|\b(?:system|passthru|shell_exec)\(|\{\{[^}]{0,64}(?:__\w+__|\d\*\d)|\$\{\d+\*\d+\}</field>
     <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to run a command.</description>
     <mitre>
@@ -279,10 +279,17 @@
     <group>attack,web_shell,web_attack_success,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
+  <!-- Nextcloud and ownCloud store a user's files under any name, and never run them. -->
+  <rule id="207532" level="2">
+    <if_sid>201008, 201012</if_sid>
+    <field name="plain_url" type="pcre2">^/(?:\w+/)?remote\.php/(?:web)?dav/(?!.*\.\.)[\w ./@-]*$</field>
+    <description>Web access: $(srcip) synchronized a file whose name also occurs in attacks.</description>
+  </rule>
+
   <rule id="207511" level="10">
     <if_sid>201000</if_sid>
     <id>^2</id>
-    <field name="plain_url" type="pcre2">(?i)^[^?]*/(?:uploads?|userfiles|attachments|avatars|te?mp|\.\w[\w-]*)/[^?]*\.(?:php\d?|phtml|phar|jspx?|aspx?|ashx|cfm|cgi)\?.</field>
+    <field name="plain_url" type="pcre2">(?i)^[^?]*/(?:uploads?|userfiles|attachments|avatars|te?mp|\.\w[\w-]*)/(?!index\.php)[^?]*\.(?:php\d?|phtml|phar|jspx?|aspx?|ashx|cfm|cgi)\?.</field>
     <throttle timeframe="3600" series="web-shell">srcip, site?</throttle>
     <description>Web attack: the server ran a script in a folder for uploads, with arguments from $(srcip).</description>
     <info type="text">An application keeps a script of its own in such a folder.</info>

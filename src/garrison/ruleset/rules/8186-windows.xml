@@ -447,6 +447,17 @@
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
+  <rule id="206510" level="5">
+    <if_sid>203152</if_sid>
+    <field name="image" type="pcre2">(?i)^"?C:\\ProgramData\\(?!Microsoft\\)(?:\w[\w. -]*\\){2,}[\w.-]+\.exe"?$</field>
+    <field name="image" type="pcre2" negate="yes">(?i)powershell|PSEXESVC|\\Temp\\</field>
+    <options>no_full_log</options>
+    <description>Windows: the service $(win.eventdata.serviceName) runs from the folder of a product in ProgramData.</description>
+    <info type="text">Launchers of games and some updaters keep their services there.</info>
+    <mitre><id>T1543.003</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
   <rule id="203156" level="0">
     <if_sid>203118, 203151</if_sid>
     <field name="win.eventdata.serviceName" type="pcre2">_[0-9a-f]{4,8}$</field>
@@ -519,7 +530,7 @@
   <rule id="203173" level="8">
     <if_sid>203170</if_sid>
     <field name="win.system.eventID" type="osmatch">^5007$</field>
-    <match>Exclusions</match>
+    <regex type="pcre2">\\Exclusions\\</regex>
     <options>no_full_log</options>
     <description>Windows Defender: an exclusion was changed.</description>
     <info type="text">An administrator or a development tool excludes a folder.</info>

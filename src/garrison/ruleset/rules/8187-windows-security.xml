@@ -109,6 +109,14 @@
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 
+  <rule id="206503" level="3">
+    <if_sid>203108, 203109, 203128, 206200, 206207</if_sid>
+    <field name="win.eventdata.subjectUserSid" type="osmatch">^S-1-5-18$</field>
+    <regex type="pcre2">"subjectUserName":"MINWINPC\$"|"targetUserName":"(?:defaultuser0|WDAGUtilityAccount)"</regex>
+    <options>no_full_log</options>
+    <description>Windows prepared its own accounts while it was set up on $(win.system.computer).</description>
+  </rule>
+
   <rule id="206209" level="7" frequency="10" timeframe="60">
     <if_matched_sid>203112</if_matched_sid>
     <same_field>win.eventdata.memberSid</same_field>
@@ -602,5 +610,17 @@
     <info type="text">The help desk installs its tool.</info>
     <mitre><id>T1219</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="206506" level="8">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4622$</field>
+    <field name="win.eventdata.securityPackageName" type="pcre2" negate="yes">(?i)^C:\\+Windows\\+system32\\+(?:lsasrv|negoexts|kerberos|msv1_0|tspkg|pku2u|cloudAP|wdigest|schannel|livessp|sfapm|pwdssp|wsauth|CtxAuth)\.dll </field>
+    <throttle timeframe="3600">win.eventdata.securityPackageName, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: LSASS loaded the foreign security package $(win.eventdata.securityPackageName), which sees all passwords.</description>
+    <info type="text">A product for single sign-on brings its own package.</info>
+    <mitre><id>T1547.005</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>

@@ -283,7 +283,7 @@
     <if_sid>203099</if_sid>
     <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Bits-Client/Operational$</field>
     <field name="win.system.eventID" type="osmatch">^59$</field>
-    <regex type="pcre2">(?i)"name":"BITS Transfer"|"url":"[^"?]*\.(?:ps1|bat|vbs|hta|scr)"</regex>
+    <regex type="pcre2">(?i)"name":"BITS Transfer"|"url":"[^"?]*\.(?:ps1|bat|vbs|hta|scr)"|"url":"https?://[\d.:]+/[^"?]*\.(?:exe|dll)"</regex>
     <throttle timeframe="3600">win.eventdata.url?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a job of BITS that PowerShell started, or one for a script, fetches $(win.eventdata.url).</description>
@@ -407,6 +407,19 @@
     <description>Windows: a domain controller met an unprotected Netlogon channel, or a forged computer account.</description>
     <info type="text">An old device or an old tool for provisioning does this.</info>
     <mitre><id>T1210</id><id>T1078.002</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="206507" level="7">
+    <if_sid>203099</if_sid>
+    <field name="win.system.channel" type="osmatch">^Windows PowerShell$</field>
+    <field name="win.system.eventID" type="osmatch">^400$</field>
+    <field name="win.eventdata.data" type="pcre2">EngineVersion=2\.</field>
+    <throttle timeframe="3600">win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: PowerShell 2 started on $(win.system.computer), which logs no scripts.</description>
+    <info type="text">An old host or an old product has no newer version.</info>
+    <mitre><id>T1562.010</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>

@@ -19,7 +19,7 @@
     <field name="win.system.eventID" type="osmatch">^10$</field>
     <field name="win.eventdata.targetImage" type="pcre2">(?i)\\lsass\.exe$</field>
     <field name="win.eventdata.grantedAccess" type="pcre2">(?i)[13579bdf][0-9a-f]$</field>
-    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+(?:Sysmon(?:64)?|system32\\+(?:csrss|wininit|services|svchost|lsass|lsm|mrt|msiexec|wbem\\+wmiprvse))\.exe$|Program Files(?: \(x86\))?\\|ProgramData\\+Microsoft\\+Windows Defender\\+Platform\b)</field>
+    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+(?:Sysmon(?:64)?|(?:system32|SysWOW64)\\+(?:csrss|wininit|services|svchost|lsass|lsm|mrt|msiexec|taskhostw|perfmon|wbem\\+wmiprvse))\.exe$|Program Files(?: \(x86\))?\\|ProgramData\\+Microsoft\\+Windows Defender\\+Platform\b)</field>
     <throttle timeframe="3600">win.eventdata.sourceImage, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.sourceImage) opened the memory of LSASS, which holds passwords.</description>
@@ -28,10 +28,24 @@
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
+  <!-- Programs that list all processes ask for this mask. The rule judges by names, so the alert stays. -->
+  <rule id="206500" level="5">
+    <if_sid>203201</if_sid>
+    <field name="win.eventdata.grantedAccess" type="pcre2">^0x(?:10)?1?410$</field>
+    <field name="win.eventdata.sourceImage" type="pcre2">(?i)^C:\\+Windows\\+(?:explorer|System32\\+(?:Taskmgr|tasklist|taskkill|CompatTelRunner))\.exe$|^C:\\+Users\\+[^\\]+\\+AppData\\+Local\\+Programs\\|(?:setup|install|update|unins)[^\\]*\.(?:exe|tmp)$</field>
+    <regex type="pcre2" negate="yes">(?i)dbghelp|dbgcore|comsvcs</regex>
+    <throttle timeframe="3600">win.eventdata.sourceImage, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: the installer or system tool $(win.eventdata.sourceImage) opened LSASS with the rights that list processes.</description>
+    <info type="text">Installers look for running programs this way.</info>
+    <mitre><id>T1057</id></mitre>
+  </rule>
+
   <rule id="203202" level="8">
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^8$</field>
     <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+system32\\+(?:csrss|wininit|winlogon|services|svchost|dwm|VBoxTray)\.exe$|Program Files|ProgramData\\+Microsoft\\+Windows Defender)</field>
+    <match negate="yes">"startFunction":"CtrlRoutine"|"startFunction":"EtwpNotificationThread"</match>
     <throttle timeframe="3600">win.eventdata.sourceImage, win.eventdata.targetImage?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.sourceImage) started a thread in $(win.eventdata.targetImage).</description>
@@ -59,6 +73,16 @@
     <info type="text">Some browsers, games and packed programs alter their image.</info>
     <mitre><id>T1055.012</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="206501" level="5">
+    <if_sid>203206</if_sid>
+    <field name="win.eventdata.image" type="pcre2">(?i)^C:\\+(?:Program Files(?: \(x86\))?\\|Windows\\+System32\\+wbem\\+WMIADAP\.exe$|Users\\+[^\\]+\\+AppData\\+Local\\+(?!Temp\\)\w[^\\]*\\)</field>
+    <throttle timeframe="3600">win.eventdata.image, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: the image of the installed program $(win.eventdata.image) was altered.</description>
+    <info type="text">Browsers, editors and their updates do this every day.</info>
+    <mitre><id>T1055.012</id></mitre>
   </rule>
 
   <rule id="203207" level="6">
@@ -125,7 +149,7 @@
   <rule id="203211" level="9">
     <if_sid>206400</if_sid>
     <field name="registry_data" type="pcre2">^(?:DWORD \(0x0+\)|0)$</field>
-    <field name="image" type="pcre2" negate="yes">(?i)\\MsMpEng\.exe$</field>
+    <field name="image" type="pcre2" negate="yes">(?i)^C:\\(?:(?:ProgramData\\Microsoft|Program Files)\\Windows Defender\\(?:.*\\)?MsMpEng|Windows\\(?:System32\\poqexec|servicing\\TrustedInstaller|WinSxS\\[^\\]+\\TiWorker))\.exe$</field>
     <list field="registry_value" lookup="contains_key_value" check_value="off_at_zero">etc/lists/starter-windows-registry</list>
     <throttle timeframe="3600">registry_key, registry_value, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -138,7 +162,7 @@
   <rule id="206401" level="9">
     <if_sid>206400</if_sid>
     <field name="registry_data" type="pcre2">^(?:DWORD \(0x0*[1-9a-f]\w*\)|[1-9])$</field>
-    <field name="image" type="pcre2" negate="yes">(?i)\\MsMpEng\.exe$</field>
+    <field name="image" type="pcre2" negate="yes">(?i)^C:\\(?:(?:ProgramData\\Microsoft|Program Files)\\Windows Defender\\(?:.*\\)?MsMpEng|Windows\\(?:System32\\poqexec|servicing\\TrustedInstaller|WinSxS\\[^\\]+\\TiWorker))\.exe$</field>
     <list field="registry_value" lookup="contains_key_value" check_value="off_at_one">etc/lists/starter-windows-registry</list>
     <throttle timeframe="3600">registry_key, registry_value, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -173,10 +197,22 @@
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
+  <rule id="206502" level="5">
+    <if_sid>206403</if_sid>
+    <field name="image" type="pcre2">(?i)(?:setup|install)[^\\]*\.(?:exe|tmp)$</field>
+    <field name="registry_key" type="pcre2">(?i)\\(?:Control\\SafeBoot|AMSI\\Providers|W32Time\\TimeProviders)\\</field>
+    <throttle timeframe="3600">registry_key, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: the installer $(image) registered a service for safe mode, a scanner or a time source: $(registry_key).</description>
+    <info type="text">Security products and tools for virtual machines register these.</info>
+    <mitre><id>T1112</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
   <rule id="206404" level="8">
     <if_sid>206400</if_sid>
     <field name="registry_key" type="pcre2">(?i)\\Image File Execution Options\\[^\\]+\\(?:Debugger|VerifierDlls)$</field>
-    <throttle timeframe="3600">registry_key, win.eventdata.registry_data?, win.system.computer?</throttle>
+    <throttle timeframe="3600">registry_key, registry_data?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(image) made another program start in place of one: $(registry_key).</description>
     <info type="text">A developer attaches a debugger, or a tool replaces the Task Manager.</info>
@@ -213,7 +249,7 @@
   <rule id="206407" level="5">
     <if_sid>206400</if_sid>
     <list field="registry_key" lookup="contains_key_value" check_value="autostart">etc/lists/starter-windows-registry</list>
-    <throttle timeframe="3600">registry_key, win.eventdata.registry_data?, win.system.computer?</throttle>
+    <throttle timeframe="3600">registry_key, registry_data?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(image) set an autostart entry: $(registry_key).</description>
     <info type="text">Installers, browsers and chat programs register themselves.</info>
@@ -223,9 +259,9 @@
 
   <rule id="203203" level="7">
     <if_sid>206407</if_sid>
-    <match type="pcre2" negate="yes">(?i)"(?:details|newValue)":"(?:\\+")?[A-Z]:\\+(?:Program Files(?: \(x86\))?|Users\\+[^\\]+\\+AppData\\+Local)\\+[^TP\\][^".]{0,200}\.exe</match>
+    <match type="pcre2" negate="yes">(?i)"(?:details|newValue)":"(?:\\+")?[A-Z]:\\+(?:Program Files(?: \(x86\))?|Users\\+[^\\]+\\+AppData\\+Local)\\+(?:Programs\\|[^TP\\])[^".]{0,200}\.exe</match>
     <regex type="pcre2">(?i)"(?:details|newValue)":"(?:[^"\\]|\\.)*?(?:\b(?:powershell|pwsh|mshta|[wc]script)\b|\.(?:vb[se]|jse?|ps1|hta|bat)\b|\\\\(?:Users\\+Public|PerfLogs|Windows\\+Tasks)\\|\\\\AppData\\+Roaming\\+[^\\]+\.exe)|\\Run\\+[^"]*","details":"(?:[^"\\]|\\.)*?\\\\Temp\\|"(?:image|processName)":"[^"]*\\(?:(?:reg|powershell|pwsh|mshta|[wc]script|winword|excel)\.exe"|Users\\+Public\\)</regex>
-    <throttle timeframe="3600">registry_key, win.eventdata.registry_data?, win.system.computer?</throttle>
+    <throttle timeframe="3600">registry_key, registry_data?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(image) set an autostart entry by a script, for a script, or for a file in a shared folder: $(registry_key).</description>
     <info type="text">A login script or a setup script registers a program.</info>
@@ -331,7 +367,7 @@
     <field name="win.eventdata.signed" type="osmatch">^false$</field>
     <field name="win.eventdata.signatureStatus" type="osmatch">^Unavailable$</field>
     <field name="win.eventdata.imageLoaded" type="pcre2" negate="yes">(?i)^C:\\+Program Files</field>
-    <throttle timeframe="3600">win.system.computer?</throttle>
+    <throttle timeframe="3600">win.eventdata.imageLoaded, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: LSASS loaded the unsigned library $(win.eventdata.imageLoaded).</description>
     <info type="text">A password filter of your own is unsigned.</info>

@@ -1,6 +1,7 @@
 <!--
   Windows commands from Sysmon's event 1, the event 4688, and PowerShell's events 4104, 4103, 800 and 400. Where the
-  arguments tell enough, a pattern leaves the program's name out, so that it holds for a renamed program.
+  arguments tell enough, a pattern leaves the program's name out, so that it holds for a renamed program. A quote
+  may have backslashes before it, because a command line of PowerShell escapes the quotes of its script.
 -->
 
 <group name="windows,windows_process,">
@@ -23,7 +24,7 @@
 
   <rule id="203223" level="12">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\bdelete +(?:shadows|catalog|systemstatebackup)\b|\bresize +shadowstorage|shadowcopy.{0,60}(?:delete|Remove-(?:Wmi|Cim))|wbadmin.{0,20}delete|recoveryenabled +no|bootstatuspolicy +ignoreallfailures|Disable-ComputerRestore(?: +[-"\x27\w]|\))|SystemRestore\\SR.{0,20}/disable|/delete .{0,60}SystemRestore\\SR</field>
+    <field name="command" type="pcre2">(?i)\bdelete +(?:shadows|catalog|systemstatebackup)\b|\bresize +shadowstorage|shadowcopy.{0,60}(?:delete|Remove-(?:Wmi|Cim))|wbadmin.{0,20}delete|\bdel +(?:/\w +)*/s .{0,80}[A-Z]:\\\*\.(?:vhdx?|bac|bak|bkf|wbcat)\b|recoveryenabled +no|bootstatuspolicy +ignoreallfailures|Disable-ComputerRestore(?: +[-"\x27\w]|\))|SystemRestore\\SR.{0,20}/disable|/delete .{0,60}SystemRestore\\SR</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) deletes backups or disables recovery.</description>
@@ -34,7 +35,7 @@
 
   <rule id="203224" level="12">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:save|export) +["']?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)(?:["' ]|\\Policy)|(?:esentutl|copy|\bcp\b|\btype\b|ShadowCopy|@GMT-|certutil).{0,160}config[\\/]+(?:SAM|SECURITY|SYSTEM)\b|\bcpassword\b|\bifm\b.{0,40}create +(?:sysvol +)?full|ntdsutil.{0,80}(?:ifm|snapshot|dsrm)|\\ntds\.dit</field>
+    <field name="command" type="pcre2">(?i)\b(?:save|export) +[\\"\x27]{0,4}(?:hklm|hkey_local_machine)\\+(?:sam|security|system)(?:\\?["' ]|\\Policy)|(?:esentutl|copy|\bcp\b|\btype\b|ShadowCopy|@GMT-|certutil).{0,160}config[\\/]+(?:SAM|SECURITY|SYSTEM)\b|\bcpassword\b|\bifm\b.{0,40}create +(?:sysvol +)?full|ntdsutil.{0,80}(?:ifm|snapshot|dsrm)|\\ntds\.dit</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) reads stored passwords.</description>
@@ -45,7 +46,7 @@
 
   <rule id="206001" level="12">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)comsvcs.{0,20}(?:minidump|#\+?0*24)| -m[amp] .{0,60}lsass|lsass.{0,40}\.dmp|(?:procdump|createdump|sqldumper|dump64).{0,80}lsass|Get-Process +(?:-Name +)?.?lsass.{0,200}dump|/fullmemdmp|MiniDumpWriteDump</field>
+    <field name="command" type="pcre2">(?i)comsvcs.{0,20}(?:minidump|#\+?0*24)| -m[amp] .{0,60}lsass| -accepteula (?:-\w+ )*-m[amp] \d+ |lsass.{0,40}\.dmp|(?:procdump|createdump|sqldumper|dump64).{0,80}lsass|Get-Process +(?:-Name +)?.?lsass.{0,200}dump|/fullmemdmp|MiniDumpWriteDump</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) writes the memory of LSASS or of another process to a file.</description>
@@ -78,7 +79,7 @@
 
   <rule id="203221" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)(?:powershell|pwsh).{0,200} [-/]e(?:c|n|nc|nco|ncod|ncode[a-z]*)? +["']?[a-z0-9+/]{4}| -enc(?:odedcommand)? +["']?[a-z0-9+/]{7}A[a-z0-9+/]{16}</field>
+    <field name="command" type="pcre2">(?i)(?:powershell|pwsh).{0,200} [-/]e(?:c|n|nc|nco|ncod|ncode[a-z]*)? +[\\"\x27]{0,4}[a-z0-9+/]{4}| -enc(?:odedcommand)? +[\\"\x27]{0,4}[a-z0-9+/]{7}A[a-z0-9+/]{16}</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) runs encoded PowerShell code.</description>
@@ -89,7 +90,7 @@
 
   <rule id="203222" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)[-/](?:urlcache|verifyctl)\b.{0,40}(?:https?|ftp):|certutil.{0,100}[-/](?:urlcache|decode)|/(?:transfer|addfile) .{0,120}(?:https?|ftp):|bitsadmin.{0,100}/(?:transfer|SetNotifyCmdLine)|\b(?:mshta|regsvr32|msiexec|rundll32|hh|msxsl|certreq|certoc|cmstp)(?:\.exe)?"? +.{0,60}(?:https?|javascript|vbscript):|/(?:i|format|lockscreenurl):.?https?:|-DownloadFile +-url|\bfinger(?:\.exe)?"? +\S+@|\.Download(?:String|File|Data)\(|\b(?:iwr|irm|Invoke-WebRequest|Invoke-RestMethod) .{0,200}\| *(?:iex|Invoke-Expression)|\b(?:iex|Invoke-Expression)[ (]+(?:iwr|irm|Invoke-Web|Invoke-Rest)|\b(?:iex|Invoke-Expression) .{0,40}\.ResponseText</field>
+    <field name="command" type="pcre2">(?i)[-/](?:urlcache|verifyctl)\b.{0,40}(?:https?|ftp):|certutil.{0,100}[-/](?:urlcache|decode)|/(?:transfer|addfile) .{0,120}(?:https?|ftp):|bitsadmin.{0,100}/(?:transfer|SetNotifyCmdLine)|\b(?:mshta|regsvr32|hh|msxsl|certreq|certoc|cmstp)(?:\.exe)?"? +.{0,60}(?:https?|javascript|vbscript):|\brundll32(?:\.exe)?"? +.{0,60}(?:javascript|vbscript):|\bmsiexec(?:\.exe)?"? +.{0,60}[-/](?:i|a|package) *[\\"\x27]{0,4}https?:|/(?:i|format|lockscreenurl):.?https?:|-DownloadFile +-url|\bfinger(?:\.exe)?"? +\S+@|\.Download(?:String|File|Data)\(|\b(?:iwr|irm|Invoke-WebRequest|Invoke-RestMethod) .{0,200}\| *(?:iex|Invoke-Expression)|\b(?:iex|Invoke-Expression)[ (]+(?:iwr|irm|Invoke-Web|Invoke-Rest)|\b(?:iex|Invoke-Expression) .{0,40}\.ResponseText</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) downloads a file or code with a tool of Windows.</description>
@@ -125,7 +126,7 @@
 
   <rule id="206005" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |\b(?:Clear|Remove)-EventLog(?: +[-\w$]|\))|\.ClearLog\(|ClearEventLog\b|\busn +deletejournal|\b(?:del|erase|Remove-Item)\b.{0,80}(?:winevt\\Logs|\\Prefetch\\)</field>
+    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |\b(?:Clear|Remove)-EventLog(?: +[-\w\\"\x27$]|\))|\.ClearLog\(|ClearEventLog\b|\busn +deletejournal|\b(?:del|erase|Remove-Item)\b.{0,80}(?:winevt\\Logs|\\Prefetch\\)</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) clears a log.</description>
@@ -189,9 +190,11 @@
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
+  <!-- A long script may read one key and write another. The rules for the registry see what it really sets. -->
   <rule id="206011" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +["']?(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
+    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +[\\"\x27]{0,4}(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
+    <field name="command" type="pcre2" negate="yes">(?s)^.{2000}</field>
     <list field="command" lookup="contains_key_value" check_value="elevation">etc/lists/starter-windows-registry</list>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -203,8 +206,9 @@
 
   <rule id="206012" level="9">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +["']?(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
-    <field name="command" type="pcre2">(?i)(?:/d|-Value|value=|,) *["']?(?:0x)?0+\b|\bdelete |Remove-Item</field>
+    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +[\\"\x27]{0,4}(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
+    <field name="command" type="pcre2">(?i)(?:/d|-Value|value=|,) *[\\"\x27]{0,4}(?:0x)?0+\b|\bdelete |Remove-Item</field>
+    <field name="command" type="pcre2" negate="yes">(?s)^.{2000}</field>
     <list field="command" lookup="contains_key_value" check_value="off_at_zero">etc/lists/starter-windows-registry</list>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -216,8 +220,9 @@
 
   <rule id="206013" level="9">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +["']?(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
-    <field name="command" type="pcre2">(?i)(?:/d|-Value|value=|,) *["']?(?:0x)?0*[1-9]</field>
+    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +[\\"\x27]{0,4}(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
+    <field name="command" type="pcre2">(?i)(?:/d|-Value|value=|,) *[\\"\x27]{0,4}(?:0x)?0*[1-9]</field>
+    <field name="command" type="pcre2" negate="yes">(?s)^.{2000}</field>
     <list field="command" lookup="contains_key_value" check_value="off_at_one">etc/lists/starter-windows-registry</list>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -242,7 +247,7 @@
     <if_sid>203220</if_sid>
     <list field="parent_image" lookup="contains_key_value" check_value="core|logon_screen">etc/lists/starter-windows-programs</list>
     <list field="program" lookup="contains_key_value" check_value="shell">etc/lists/starter-windows-programs</list>
-    <throttle timeframe="3600">win.eventdata.command?, win.system.computer?</throttle>
+    <throttle timeframe="3600">command?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the system process $(parent_image) started the shell $(image).</description>
     <info type="text">Somebody presses Shift+F10 while Windows is set up, or a printer driver runs a script.</info>
@@ -312,7 +317,8 @@
 
   <rule id="206101" level="8">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)scrobj\.dll|regsvr32(?:\.exe)?"? +.{0,200}\.(?:jpe?g|png|gif|txt|dat|tmp|log|bin)\b|\bmshta(?:\.exe)?"? +.{0,200}\.hta\b|\bcmstp(?:\.exe)?"? +.{0,80}\.inf|/INJECTRUNNING|\bodbcconf(?:\.exe)?"? +.{0,60}(?:regsvr|\.rsp)|/format:.{0,200}\.xsl|\bmsxsl(?:\.exe)?"? +|\bhh(?:\.exe)?"? +.{0,200}(?:-decompile|\\(?:Temp|Downloads)\\)|\bmsdt(?:\.exe)?"? +.{0,200}(?:IT_BrowseForFile|PCWDiagnostic.{0,200}\$\()|\bmsiexec(?:\.exe)?"? +.{0,20}[-/][yz] |\bInfDefaultInstall(?:\.exe)?"? +|Register-CimProvider.{0,20}-path|SyncAppvPublishingServer.{0,20};|pubprn\.vbs.{0,60}script:|\bwuauclt(?:\.exe)?"? +.{0,20}/UpdateDeploymentProvider +[A-Z]:\\[^W]|Workflow\.Compiler|\bdiskshadow(?:\.exe)?"? +[-/]s |\bmmc(?:\.exe)?"? +.{0,200}\\(?:Temp|Downloads)\\.{0,80}\.msc|manage-bde\.wsf|winrm(?:\.vbs)?(?:\.exe)?"? +i(?:nvoke)? +create|\\Framework(?:64)?\\v[\d.]+\\(?:msbuild|jsc)(?:\.exe)?"? +\S</field>
+    <field name="command" type="pcre2">(?i)scrobj\.dll|regsvr32(?:\.exe)?"? +.{0,200}\.(?:jpe?g|png|gif|txt|dat|tmp|log|bin)\b|\bmshta(?:\.exe)?"? +.{0,200}\.hta\b|\bcmstp(?:\.exe)?"? +.{0,80}\.inf|/INJECTRUNNING|\bodbcconf(?:\.exe)?"? +.{0,60}(?:regsvr|\.rsp)|/format:.{0,200}\.xsl|\bmsxsl(?:\.exe)?"? +|\bhh(?:\.exe)?"? +.{0,200}(?:-decompile|\\(?:Temp|Downloads)\\)|\bmsdt(?:\.exe)?"? +.{0,200}(?:IT_BrowseForFile|PCWDiagnostic.{0,200}\$\()|\bmsiexec(?:\.exe)?"? +.{0,20}[-/][yz] |\bInfDefaultInstall(?:\.exe)?"? +|Register-CimProvider.{0,20}-path|SyncAppvPublishingServer.{0,20};|pubprn\.vbs.{0,60}script:|\bwuauclt(?:\.exe)?"? +.{0,20}/UpdateDeploymentProvider +[A-Z]:\\[^W]|Workflow\.Compiler(?:\.exe)?"? +[^/ ]|\bdiskshadow(?:\.exe)?"? +[-/]s |\bmmc(?:\.exe)?"? +.{0,200}\\(?:Temp|Downloads)\\.{0,80}\.msc|\brasautou(?:\.exe)?"? +-d |\bextexport(?:\.exe)?"? +[A-Z]:|\bwusa(?:\.exe)?"? +.{0,160}/extract:.?[A-Z]:\\Windows\\Sys|manage-bde\.wsf|winrm(?:\.vbs)?(?:\.exe)?"? +i(?:nvoke)? +create|\\Framework(?:64)?\\v[\d.]+\\(?:msbuild|jsc)(?:\.exe)?"? +\S</field>
+    <field name="command" type="pcre2" negate="yes">(?i)^"?[A-Z]:\\Windows\\Microsoft\.NET\\[\w\\.]+\\ngen\.exe"? </field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) makes a signed program of Windows run foreign code.</description>
@@ -323,8 +329,8 @@
 
   <rule id="206102" level="8">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2" negate="yes">(?i)(?:\\Windows|%windir%|%SystemRoot%)\\(?:system32|inf|SysWOW64)\\\w+\.inf</field>
-    <field name="command" type="pcre2">(?i)\b(?:advpack|ieadvpack)(?:\.dll)?"? *, *(?:LaunchINFSection|RegisterOCX)|(?:setupapi|syssetup)(?:\.dll)?"? *, *\w*Inf\w+ .{0,40}(?:\.\\|\\(?:Users|Temp)\\)|pcwutl(?:\.dll)?, *LaunchApplication|zipfldr(?:\.dll)?, *RouteTheCall|url(?:\.dll)?, *(?:OpenURL|FileProtocolHandler) +"?(?:file:|\S+\.(?:exe|hta)\b)|ShellExec_RunDLL|desk\.cpl, *InstallScreenSaver|mshtml.{0,20}RunHTMLApplication|keymgr(?:\.dll)?, *KRShowKeyMgr|rundll32(?:\.exe)?"? +"?(?:[^,]{1,200}\.(?:jpe?g|png|gif|txt|dat|log|bin)"? *,|(?:[^,:%]{1,80}|[A-Z]:\\[^WP,][^,]{0,200}), *#\d)|rundll32(?:\.exe)?"? +["\x27]?\\\\[\w.-]+[@\\]|Control_RunDLL .{0,20}\\(?:ProgramData|Users)\\</field>
+    <field name="command" type="pcre2" negate="yes">(?i)(?:\\Windows|%windir%|%SystemRoot%)\\(?:system32|inf|SysWOW64)\\\w+\.inf|^\S+ (?:uxtheme|shell32)\.dll,#\d+(?: [^&|;]*)?$</field>
+    <field name="command" type="pcre2">(?i)\b(?:advpack|ieadvpack)(?:\.dll)?"? *, *(?:LaunchINFSection|RegisterOCX)|(?:setupapi|syssetup)(?:\.dll)?"? *, *\w*Inf\w+ .{0,40}(?:\.\\|\\(?:Users|Temp)\\)|pcwutl(?:\.dll)?, *LaunchApplication|zipfldr(?:\.dll)?, *RouteTheCall|url(?:\.dll)?, *(?:OpenURL|FileProtocolHandler) +"?(?:file:|\S+\.(?:exe|hta)\b)|ShellExec_RunDLL|desk\.cpl, *InstallScreenSaver|mshtml.{0,20}RunHTMLApplication|keymgr(?:\.dll)?, *KRShowKeyMgr|rundll32(?:\.exe)?"? +"?(?:[^,]{1,200}\.(?:jpe?g|png|gif|txt|dat|log|bin)"? *,|(?:[^,:%]{1,80}|[A-Z]:\\[^WP,][^,]{0,200}), *#\d)|rundll32(?:\.exe)?"? +[\\"\x27]{0,4}\\\\[\w.-]+[@\\]|Control_RunDLL .{0,20}\\(?:ProgramData|Users)\\</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) makes rundll32 start a program, a script or a disguised library.</description>
@@ -357,6 +363,18 @@
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
+  <rule id="206504" level="7">
+    <if_sid>206100</if_sid>
+    <field name="command" type="pcre2">(?i)^"?(?:[A-Z]:\\[\w\\]+\\)?(?:[wc]script|hh|mofcomp)(?:\.exe)?"? +(?:/\S+ +)*"?[A-Z]:\\(?!Windows\\|Program ?(?:Files|Data)|Users\\[^\\]+\\AppData\\Local\\)[^"]{1,200}\.(?:vbs|js|wsf|chm|mof)\b</field>
+    <list field="parent_image" lookup="contains_key_value" check_value="shell">etc/lists/starter-windows-programs</list>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a shell on $(win.system.computer) runs a script, a help file or a WMI definition from outside the folders of Windows and of installed programs.</description>
+    <info type="text">An administrator keeps scripts in a folder of their own.</info>
+    <mitre><id>T1059.005</id><id>T1218.001</id><id>T1546.003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
   <rule id="206136" level="7">
     <if_sid>206100</if_sid>
     <field name="command" type="pcre2">(?i) -nop(?:r|ro)? .{0,60}-w(?:in|ind)? +(?:1|h|hid|hidden)\b| -w(?:in|ind)? +(?:1|h|hid|hidden) .{0,60}-(?:nop|c|ep)\b|System\.IO\.Pipes\.NamedPipeServerStream</field>
@@ -370,7 +388,7 @@
 
   <rule id="206137" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:dir|Get-ChildItem|gci|for +/R)\b.{0,80}(?:/s|-Recurse|\bin\b).{0,80}\.(?:docx?|xlsx?|pdf|pst)\b.{0,80}\b(?:findstr|copy|Copy-Item|Compress-Archive)\b|\bGet-ChildItem\b.{0,60}(?:USERPROFILE|\\Users\b).{0,60}-Recurse.{0,40}Compress-Archive|\bgpg(?:\.exe)?"? +.{0,120}(?:-c|--symmetric) </field>
+    <field name="command" type="pcre2">(?i)\b(?:dir|Get-ChildItem|gci|for +/R)\b.{0,80}(?:/s|-Recurse|\bin\b).{0,80}\.(?:docx?|xlsx?|pdf|pst)\b.{0,80}\b(?:findstr|copy|Copy-Item|Compress-Archive)\b|\b(?:dir|gci|Get-ChildItem)\b.{0,60}(?:USERPROFILE|\\Users\b).{0,60}-Recurse.{0,40}Compress-Archive|\bgpg(?:\.exe)?"? +.{0,120}(?:-c|--symmetric) </field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) gathers documents, or encrypts files with a password.</description>
@@ -425,7 +443,7 @@
 
   <rule id="206108" level="8">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\bcmdkey(?:\.exe)?"? +(?:/list|/generic:TERMSRV.{0,120}/pass:)|\bvaultcmd(?:\.exe)?"? +/list|\bwlan +(?:show|export) +profile.{0,80}key=clear|PasswordVault|\b(?:findstr|Select-String|reg(?:\.exe)?"? +query)\b.{0,80}[ "\x27:*]passw(?:or)?d?\b|\bappcmd(?:\.exe)?"? +list .{0,60}/(?:text:(?:\*|\S*password)|config)|-exportPFX|Export-PfxCertificate|\bcertutil(?:\.exe)?"? +.{0,20}-backup(?:key)?\b|\b(?:dir|gci|Get-ChildItem|findstr|where)\b.{0,80}(?:\*|findstr.{0,10})\.(?:key|pem|pfx|ppk)\b|\brpcping(?:\.exe)?"? +.{0,80}-u +NTLM</field>
+    <field name="command" type="pcre2">(?i)\bcmdkey(?:\.exe)?"? +(?:/list|/generic:TERMSRV.{0,120}/pass:)|\bvaultcmd(?:\.exe)?"? +/list|\bwlan +(?:show|export) +profile.{0,80}key=clear|PasswordVault|\bfindstr(?:\.exe)?"? +/\w*s\w* +"?(?:pass|pwd|secret)\b|\b(?:findstr|Select-String|reg(?:\.exe)?"? +query)\b.{0,80}[ "\x27:*]passw(?:or)?d?\b|\bappcmd(?:\.exe)?"? +list .{0,60}/(?:text:(?:\*|\S*password)|config)|-exportPFX|Export-PfxCertificate|\bcertutil(?:\.exe)?"? +.{0,20}-backup(?:key)?\b|\b(?:dir|gci|Get-ChildItem|findstr|where)\b.{0,80}(?:\*|findstr.{0,10})\.(?:key|pem|pfx|ppk)\b|\brpcping(?:\.exe)?"? +.{0,80}-u +NTLM</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) lists, searches or exports passwords or keys.</description>
@@ -448,7 +466,7 @@
 
   <rule id="206110" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\bcreate +shadow\b|shadowcopy +call +create|win32_shadowcopy.{0,40}Create|GLOBALROOT\\Device\\HarddiskVolumeShadowCopy|\besentutl(?:\.exe)?"? +.{0,200}/vss|\\\\\.\\(?:PhysicalDrive\d|[A-Z]:["\x27])</field>
+    <field name="command" type="pcre2">(?i)\bcreate +shadow\b|shadowcopy +call +create|win32_shadowcopy.{0,40}Create|GLOBALROOT\\Device\\HarddiskVolumeShadowCopy|\besentutl(?:\.exe)?"? +.{0,200}/vss|\\\\\.\\(?:PhysicalDrive\d|[A-Z]:\\?["\x27])</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) creates or opens a shadow copy or a raw disk, which show locked files.</description>
@@ -459,7 +477,7 @@
 
   <rule id="206111" level="8">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +["']?(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
+    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +[\\"\x27]{0,4}(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|::SetEnvironmentVariable\b|\bSet(?:DWORD|String)Value\b</field>
     <list field="command" lookup="contains_key_value" check_value="trigger|weakens">etc/lists/starter-windows-registry</list>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -471,7 +489,7 @@
 
   <rule id="206112" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +["']?(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
+    <field name="command" type="pcre2">(?i)\b(?:add|delete|copy) +[\\"\x27]{0,4}(?:\\\\[^\\ ]+\\)?HK|\b(?:Set|New|Remove)-Item(?:Property)?\b|\.(?:SetValue|RegWrite)\b|\bSet(?:DWORD|String)Value\b</field>
     <list field="command" lookup="contains_key_value" check_value="by_hand|autostart">etc/lists/starter-windows-registry</list>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
@@ -481,9 +499,11 @@
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
+  <!-- net.exe repeats its command through net1.exe. Only the first has the real parent. -->
   <rule id="203226" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:user|localgroup|group) .{0,120}/(?:add?|active:y(?:es)?)\b|\bNew-(?:Local|AD)User(?: +[-\w"\x27]|\))|\bAdd-(?:Local|AD)GroupMember(?: +[-\w"\x27]|\))|\bdsadd(?:\.exe)?"? +user|useraccount .{0,80} set </field>
+    <field name="command" type="pcre2">(?i)\b(?:user|localgroup|group) .{0,120}/(?:add?|active:y(?:es)?)\b|\bNew-(?:Local|AD)User(?: +[-\w\\"\x27$]|\))|\bAdd-(?:Local|AD)GroupMember(?: +[-\w\\"\x27$]|\))|\bdsadd(?:\.exe)?"? +user|useraccount .{0,80} set </field>
+    <regex type="pcre2" negate="yes">(?i)"parent(?:Image|ProcessName)":"C:\\+Windows\\+Sys\w+\\+net\.exe"</regex>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) adds or enables an account, or adds one to a group.</description>
@@ -492,9 +512,20 @@
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 
+  <rule id="206508" level="7">
+    <if_sid>206100</if_sid>
+    <field name="command" type="pcre2">(?i)\bnet(?:\.exe)?"? +(?:user +[^/\s]+ +(?:/del(?:ete)?\b|[^/\s&|>\d]\S*(?: +/domain)? *$)|accounts +/(?:maxpwage|minpwlen|lockoutthreshold):|share +(?:ADMIN|IPC|[A-Z])\$ +/del)|\bSet-ADAccountPassword\b.{0,120}-Reset|\bRename-LocalUser\b.{0,40}Administrator</field>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) removes an account or an administrative share, sets a password, or changes the password policy.</description>
+    <info type="text">An administrator resets a password, or a setup script hardens the host.</info>
+    <mitre><id>T1531</id><id>T1098</id><id>T1070.005</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
   <rule id="206113" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)schtasks.{0,60}[-/]create\b|[-/]create .{0,200}[-/]tr |schtasks.{0,60}/change .{0,120}/tr |\bRegister-ScheduledTask\b|\bSet-ScheduledTask\b.{0,80}-Action|PS_ScheduledTask|(?:^|[\\ "])at(?:\.exe)?"? +(?:\\\\\S+ +)?\d\d?:\d\d </field>
+    <field name="command" type="pcre2">(?i)schtasks.{0,60}[-/]create\b|[-/]create .{0,200}[-/]tr |schtasks.{0,60}/change .{0,120}/tr |\bRegister-ScheduledTask\b|\bSet-ScheduledTask\b.{0,80}-Action|PS_ScheduledTask|\.RegisterTaskDefinition\(|(?:^|[\\ "])at(?:\.exe)?"? +(?:\\\\\S+ +)?\d\d?:\d\d </field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) creates a scheduled task, or changes its program.</description>
@@ -505,7 +536,7 @@
 
   <rule id="206114" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:create|config) .{0,200}binPath ?=|\bsc(?:\.exe)?"? +(?:\\\\\S+ +)?(?:create|sdset|failure .{0,120}command ?=)|\bNew-Service(?: +[-\w"\x27]|\))|Set-Service\b.{0,80}-SecurityDescriptorSddl</field>
+    <field name="command" type="pcre2">(?i)\b(?:create|config) .{0,200}binPath ?=|\bsc(?:\.exe)?"? +(?:\\\\\S+ +)?(?:create|sdset|failure .{0,120}command ?=)|\bNew-Service(?: +[-\w\\"\x27$]|\))|Set-Service\b.{0,80}-SecurityDescriptorSddl</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) creates a service, or changes its program or its permissions.</description>
@@ -538,7 +569,7 @@
 
   <rule id="203229" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\\PSEXESVC\.exe|\bnxc(?:\.exe)?"? +(?:smb|winrm|wmi) |process +call +create|/node:.{0,200} call |\bp[sa]exec(?:64)?(?:\.exe)?"? +.{0,60}(?:\\\\|-s )|\\\\\S+ .{0,80}-accepteula|\bwinrs(?:\.exe)?"? +[-/]r(?:emote)?:|\bInvoke-(?:Wmi|Cim)Method\b.{0,120}Win32_Process\b|\[wmiclass\].{0,60}Win32_Process\b|MMC20\.Application|GetTypeFrom(?:ProgID|CLSID)\([^)]{1,80},|\b(?:Invoke-Command|Enter-PSSession|New-PSSession)\b.{0,80}-ComputerName</field>
+    <field name="command" type="pcre2">(?i)\\PSEXESVC\.exe|\bnxc(?:\.exe)?"? +(?:smb|winrm|wmi) |process +call +create|/node:.{0,200} (?:call|where|get|list) |\bp[sa]exec(?:64)?(?:\.exe)?"? +.{0,60}(?:\\\\|-s )|\\\\\S+ .{0,80}-accepteula|\bwinrs(?:\.exe)?"? +[-/]r(?:emote)?:|\bInvoke-(?:Wmi|Cim)Method\b.{0,120}Win32_Process\b|\[wmiclass\].{0,60}Win32_Process\b|MMC20\.Application|GetTypeFrom(?:ProgID|CLSID)\([^)]{1,80},|\b(?:Invoke-Command|Enter-PSSession|New-PSSession)\b.{0,80}-ComputerName</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) starts a process through WMI, DCOM, WinRM or PsExec.</description>
@@ -549,7 +580,7 @@
 
   <rule id="206117" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)(?:\b(?:use|x?copy|robocopy|move|Copy-Item|New-PSDrive|New-SmbMapping)\b|>).{0,160}\\\\[\w.-]+\\(?:ADMIN|[A-Z])\$|\bnet1?(?:\.exe)?"? +share +\S+=[A-Z]:\\?(?: |$)</field>
+    <field name="command" type="pcre2">(?i)(?:\b(?:use|x?copy|robocopy|move|replace|expand|extrac32|esentutl|Copy-Item|New-PSDrive|New-SmbMapping)\b|>).{0,160}\\\\[\w.-]+\\(?:ADMIN|[A-Z])\$|\bfor +/f .{0,160}\bnet +use +\\\\\S+\\IPC\$|\bnet1?(?:\.exe)?"? +share +\S+=[A-Z]:\\?(?: |$)</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) uses an administrative share, or shares a whole drive.</description>
@@ -606,7 +637,7 @@
 
   <rule id="206122" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\bcurl(?:\.exe)?"? +.{0,200}(?:-T|--upload-file|-F +"?\w+=@|--data-binary +"?@)|\.Upload(?:File|Data|String)\(|\b(?:iwr|irm|Invoke-WebRequest|Invoke-RestMethod)\b.{0,200}-InFile|Send-MailMessage\b.{0,300}-Attachments|-TransferType +Upload|--headless.{0,120}--dump-dom|\b(?:rar|winrar|7z[ar]?|wzzip|winzip64)(?:\.exe)?"? +[au] .{0,200}-h?p\S</field>
+    <field name="command" type="pcre2">(?i)\bcurl(?:\.exe)?"? +.{0,200}(?:-T|--upload-file|-F +[\\"\x27]{0,4}\w+=@|--data-binary +"?@)|\.Upload(?:File|Data|String)\(|\b(?:iwr|irm|Invoke-WebRequest|Invoke-RestMethod)\b.{0,200}(?:-InFile|-Body +\(?(?:Get-Content|gc)\b)|Send-MailMessage\b.{0,300}-Attachments|\bftp(?:\.exe)?"? +(?:-\w +)*-s:|-TransferType +Upload|--headless.{0,120}--dump-dom|\b(?:rar|winrar|7z[ar]?|wzzip|winzip64)(?:\.exe)?"? +[au] .{0,200}-h?p\S|\.exe"? +a +(?:-\S+ +)*-hp\S</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) uploads a file, or packs files with a password.</description>
@@ -617,7 +648,7 @@
 
   <rule id="203231" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\b(?:iwr|Invoke-WebRequest|Start-BitsTransfer|curl|wget)(?:\.exe)?"? +.{0,300}-(?:o|OutFile|output|Destination) +["\x27]?[^"\x27|;]{1,200}\.(?:exe|dll|ps1|bat|vbs|hta|js|msi|scr|xlsm|docm|iso|lnk)\b</field>
+    <field name="command" type="pcre2">(?i)\b(?:iwr|Invoke-WebRequest|Start-BitsTransfer|curl|wget)(?:\.exe)?"? +.{0,300}-(?:o|OutFile|output|Destination) +[\\"\x27]{0,4}[^"\x27|;]{1,200}\.(?:exe|dll|ps1|bat|vbs|hta|js|msi|scr|xlsm|docm|iso|lnk)\b</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) downloads a program.</description>
@@ -628,7 +659,7 @@
 
   <rule id="206123" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)>.{0,200}\w\.\w{1,4}:[\w.]+\.(?:exe|dll|ps1|vbs|js|bat)\b|\b(?:extrac32|makecab|esentutl|expand|print|wscript|cscript|start)\b.{0,200}\w\.\w{1,4}:\w+\.\w{2,3}\b|(?:Set|Add)-Content\b.{0,200}-Stream |::\$index_allocation|Zone\.Identifier|\battrib(?:\.exe)?"? +(?:[+-]\w +)*\+[hs] +(?:[+-]\w +)*\+[hs]\b|\.(?:Creation|LastWrite|LastAccess)Time(?:Utc)? *=[^=]|\bcertutil(?:\.exe)?"? +.{0,20}[-/]encode|\bMount-DiskImage\b.{0,200}\.iso|\b(?:x?copy|Copy-Item|cp|copy-item)\b.{0,40}(?:System32|SysWOW64|%windir%|%SystemRoot%)\\[\w\\.]{1,60}\.exe\b|\b(?:copy|Copy-Item)\b.{0,20}(?:%|\$env:)ComSpec</field>
+    <field name="command" type="pcre2">(?i)>.{0,200}\w\.\w{1,4}:[\w.]+\.(?:exe|dll|ps1|vbs|js|bat)\b|\b(?:extrac32|makecab|esentutl|expand|print|wscript|cscript|start)\b.{0,200}\w\.\w{1,4}:\w+\.\w{2,3}\b|(?:Set|Add)-Content\b.{0,200}-Stream |::\$index_allocation|Zone\.Identifier|\bUnblock-File +\S|\battrib(?:\.exe)?"? +(?:[+-]\w +)*\+[hs] +(?:[+-]\w +)*\+[hs]\b|\.(?:Creation|LastWrite|LastAccess)Time(?:Utc)? *=[^=]|\bcertutil(?:\.exe)?"? +.{0,20}[-/]encode|\bMount-DiskImage\b.{0,200}\.iso|\b(?:x?copy|Copy-Item|cp|copy-item)\b.{0,40}(?:System32|SysWOW64|%windir%|%SystemRoot%)\\[\w\\.]{1,60}\.exe\b|\b(?:copy|Copy-Item)\b.{0,20}(?:%|\$env:)ComSpec</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) hides or disguises a file, forges its time or removes its mark of origin.</description>
@@ -650,7 +681,7 @@
 
   <rule id="206125" level="8">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\bcipher(?:\.exe)?"? +/w:|\bsdelete(?:64)?(?:\.exe)?"? +|\bmanage-bde(?:\.exe)?"? +.{0,40}-(?:on|off|protectors +-delete|forcerecovery)\b|\b(?:En|Dis)able-BitLocker\b|\bfile +setZeroData|\bformat(?:\.com)? +[A-Z]: .{0,40}/[qy]|\bClear-Disk\b|\breagentc(?:\.exe)?"? +/disable|\b(?:icacls|cacls)(?:\.exe)?"? +.{0,200}/(?:grant|g)(?::r)? +"?(?:Everyone|\*S-1-1-0):[(A-Z)]{0,10}F|\btakeown(?:\.exe)?"? +.{0,20}/f +"?(?:[A-Z]:\\Windows|%windir%|%SystemRoot%)</field>
+    <field name="command" type="pcre2">(?i)\bcipher(?:\.exe)?"? +/w:|\bsdelete(?:64)?(?:\.exe)?"? +|\bmanage-bde(?:\.exe)?"? +.{0,40}-(?:on|off|protectors +-delete|forcerecovery)\b|\b(?:En|Dis)able-BitLocker\b|\bfile +setZeroData|\bformat(?:\.com)? +[A-Z]: .{0,40}/[qy]|\bClear-Disk\b|\breagentc(?:\.exe)?"? +/disable|\b(?:icacls|cacls)(?:\.exe)?"? +.{0,200}/(?:grant|g)(?::r)? +[\\"\x27]{0,4}(?:Everyone|\*S-1-1-0):[(A-Z)]{0,10}F|\btakeown(?:\.exe)?"? +.{0,20}/f +"?(?:[A-Z]:\\Windows|%windir%|%SystemRoot%)</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) wipes or encrypts a disk, or takes over the permissions of files.</description>
@@ -661,7 +692,7 @@
 
   <rule id="206126" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\bcertutil(?:\.exe)?"? +.{0,40}-addstore .{0,30}root\b|Import-Certificate\b.{0,200}\\Root\b|(?:powershell|pwsh)(?:\.exe)?"? +.{0,60}-v(?:ersion)? +2\b|Set-ExecutionPolicy\b.{0,40}(?:Bypass|Unrestricted).{0,40}LocalMachine|--load-extension=|--remote-debugging-port.{0,200}User Data|\bpktmon(?:\.exe)?"? +start|\btrace +start .{0,80}capture=yes|(?:>|Add-Content).{0,80}\\drivers\\etc\\hosts|/enable-feature.{0,60}(?:SMB1|PowerShellV2|Subsystem-Linux|Telnet)|\brunas(?:\.exe)?"? +.{0,80}/(?:netonly|savecred)</field>
+    <field name="command" type="pcre2">(?i)\bcertutil(?:\.exe)?"? +.{0,40}-addstore .{0,30}root\b|Import-Certificate\b.{0,200}\\Root\b|(?:powershell|pwsh)(?:\.exe)?"? +.{0,60}-v(?:ersion)? +2\b|Set-ExecutionPolicy\b.{0,40}(?:Bypass|Unrestricted).{0,40}LocalMachine|--load-extension=|\bset +SymlinkEvaluation +R2[LR]:1|--remote-debugging-port.{0,200}User Data|\bpktmon(?:\.exe)?"? +start|\btrace +start .{0,80}capture=yes|(?:>|Add-Content).{0,80}\\drivers\\etc\\hosts|/enable-feature.{0,60}(?:SMB1|PowerShellV2|Subsystem-Linux|Telnet)|\brunas(?:\.exe)?"? +.{0,80}/(?:netonly|savecred)</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) trusts a certificate, records traffic, or gets around a protection in another way.</description>
@@ -683,12 +714,24 @@
 
   <rule id="206128" level="7">
     <if_sid>206100</if_sid>
-    <field name="command" type="pcre2">(?i)\bgroups? +["\x27]?(?:domain|enterprise|schema) (?:admins|controllers|computers)|\b(?:users?|groups?|accounts|view) +/do(?:m|main)?\b|\bsetspn(?:\.exe)?"? +.{0,60}-Q +\S*\*|\bGet-ADGroupMember\b.{0,40}Admin|\bGet-AD(?:User|Computer|Object|Group)\b.{0,120}-Filter +["\x27]?\*|\bdsquery(?:\.exe)?"? +(?:\*|user|computer|group)|\b(?:csvde|ldifde)(?:\.exe)?"? +.{0,80}-f |AntiVirusProduct|\b(?:tasklist|fltmc|Get-Process|Get-Service)\b.{0,40}\|.{0,60}(?:virus|defender|sysmon|lsass|385201)|\bfor +/l .{0,80}\b(?:ping|nslookup)\b|\d\.\.\d{2,5} *\|.{0,80}(?:TcpClient|Test-(?:Net)?Connection)</field>
+    <field name="command" type="pcre2">(?i)\bgroups? +[\\"\x27]{0,4}(?:domain|enterprise|schema) (?:admins|controllers|computers)|\b(?:users?|groups?|accounts|view) +/do(?:m|main)?\b|\bsetspn(?:\.exe)?"? +.{0,60}-Q +\S*\*|\bGet-ADGroupMember\b.{0,40}Admin|\bGet-AD(?:User|Computer|Object|Group)\b.{0,120}-Filter +[\\"\x27]{0,4}\*|\bdsquery(?:\.exe)?"? +(?:\*|user|computer|group)|\b(?:csvde|ldifde)(?:\.exe)?"? +.{0,80}-f |AntiVirusProduct|\b(?:tasklist|fltmc|Get-Process|Get-Service)\b.{0,40}\|.{0,60}(?:virus|defender|sysmon|lsass|385201)|\bfor +/l .{0,80}\b(?:ping|nslookup)\b|\d\.\.\d{2,5} *\|.{0,80}(?:TcpClient|Test-(?:Net)?Connection)</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) lists the accounts, administrators or hosts of the domain, or the antivirus products.</description>
     <info type="text">An administrator or an inventory script lists them.</info>
     <mitre><id>T1087.002</id><id>T1069.002</id><id>T1018</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="206505" level="7">
+    <if_sid>206100</if_sid>
+    <field name="command" type="pcre2">(?i)MSAcpi_ThermalZoneTemperature|Win32_(?:ComputerSystem|BIOS|DiskDrive)\b.{0,300}(?:-match|-like|-eq|contains).{0,20}(?:vmware|virtualbox|vbox|qemu)</field>
+    <list field="parent_image" lookup="contains_key_value" check_value="shell">etc/lists/starter-windows-programs</list>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) tests whether the host is a virtual machine.</description>
+    <info type="text">An inventory script asks for the hardware or its temperature.</info>
+    <mitre><id>T1497.001</id></mitre>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
@@ -707,7 +750,7 @@
     <if_sid>206100</if_sid>
     <list field="parent_image" lookup="contains_key_value" check_value="remote">etc/lists/starter-windows-programs</list>
     <list field="program" lookup="contains_key_value" check_value="shell|proxy|loader">etc/lists/starter-windows-programs</list>
-    <throttle timeframe="3600">program, srcuser?, win.system.computer?</throttle>
+    <throttle timeframe="3600">program, win.eventdata.user?, win.eventdata.subjectUserName?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(parent_image), which serves WMI or WinRM, started $(image).</description>
     <info type="text">Configuration Manager, Ansible and monitoring tools run their scripts this way.</info>
@@ -754,7 +797,7 @@
   <rule id="206133" level="2">
     <if_sid>206100</if_sid>
     <field name="command" type="pcre2">(?i)^"?(?:[A-Z]:\\[\w\\]+\\)?(?:(?:whoami|systeminfo|hostname|netstat|tasklist|nltest|quser|qwinsta|qprocess|query|nbtstat|arp|gpresult|driverquery|klist|fltmc)(?:\.exe)?"?(?: |$)|ipconfig(?:\.exe)?"?(?: +/(?:all|displaydns))? *$|route(?:\.exe)?"? +print|net(?:\.exe)?"? +(?:user|group|localgroup|view|share|session|accounts|config|time|(?:start|use) *$)|netsh(?:\.exe)?"? +.{0,40}\bshow |(?:sc|reg|schtasks)(?:\.exe)?"? +/?query|auditpol(?:\.exe)?"? +/get|wmic(?:\.exe)?"? +.{0,80}\b(?:get|list)\b|Get-(?:Local(?:User|Group\w*)|AD\w+|SmbShare|NetTCPConnection|NetFirewall\w+|ComputerInfo|MpPreference|MpComputerStatus)\b)</field>
-    <regex type="pcre2" negate="yes">(?i)"parent(?:Image|ProcessName)":"[A-Z]:\\+Program Files(?: \(x86\))?\\+[^P\\]</regex>
+    <regex type="pcre2" negate="yes">(?i)"parent(?:Image|ProcessName)":"[A-Z]:\\+Program Files(?: \(x86\))?\\+[^P\\]|"parent(?:Image|ProcessName)":"[^"]*(?:\\(?:sdiagnhost|msiexec)\.exe|(?:setup|install)[^\\"]*\.(?:exe|tmp))"</regex>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) shows users, processes, settings or the network.</description>
     <mitre><id>T1082</id></mitre>
@@ -776,8 +819,8 @@
 
   <!-- The next three rules lower the level for installers. They judge by names and folders, so the alert stays. -->
   <rule id="206198" level="5">
-    <if_sid>203226, 203229, 203231, 206101, 206102, 206103, 206104, 206105, 206110, 206112, 206113, 206114, 206115, 206116, 206119, 206120, 206121, 206122, 206123, 206124, 206125, 206126, 206128, 206129, 206136</if_sid>
-    <field name="parent_image" type="pcre2">(?i)^[A-Z]:\\(?:Program Files(?: \(x86\))?\\(?!PowerShell\\|WindowsApps\\Microsoft\.(?:PowerShell|WindowsTerminal))|Windows\\(?:System32|SysWOW64)\\(?:msiexec|drvinst)\.exe$|Windows\\Installer\\|Users\\[^\\]+\\AppData\\Local\\(?!Temp\\)[^\\]+\\|.*(?:(?:setup|install|update|unins)[^\\]*\.exe|\.tmp)$)</field>
+    <if_sid>203226, 203229, 203231, 206101, 206102, 206103, 206104, 206105, 206110, 206112, 206113, 206114, 206115, 206116, 206119, 206120, 206121, 206122, 206123, 206124, 206125, 206126, 206128, 206129, 206136, 206508</if_sid>
+    <field name="parent_image" type="pcre2">(?i)^[A-Z]:\\(?:Program Files(?: \(x86\))?\\(?!PowerShell\\|WindowsApps\\Microsoft\.(?:PowerShell|WindowsTerminal))|Windows\\(?:System32|SysWOW64)\\(?:msiexec|drvinst)\.exe$|Windows\\Installer\\|Users\\[^\\]+\\AppData\\Local\\(?!Temp\\)[^\\]+\\|.*(?:(?:setup|install|update|unins)[^\\]*\.exe|\.tmp|\.tmp\\[^\\]+\.exe|\\Downloads\\[^\\]+\d\.\d[^\\]*\.exe)$)</field>
     <throttle timeframe="3600">parent_image, command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the installer or installed program $(parent_image) changed the system with a command.</description>
@@ -788,7 +831,7 @@
 
   <rule id="206197" level="5">
     <if_sid>203226, 203229, 203231, 206101, 206102, 206103, 206104, 206105, 206110, 206112, 206113, 206114, 206115, 206116, 206119, 206120, 206121, 206122, 206123, 206124, 206125, 206126, 206128, 206129, 206136, 206135</if_sid>
-    <field name="win.eventdata.parentCommandLine" type="pcre2">(?i) /c +[\\"]*(?:call +[\\"]*)?[A-Z]:\\+Program Files(?: \(x86\))?\\[^&|.]{1,200}\.(?:bat|cmd)\b</field>
+    <field name="win.eventdata.parentCommandLine" type="pcre2">(?i) /c +[\\"]*(?:call +[\\"]*)?[A-Z]:\\+Program Files(?: \(x86\))?\\[^&|.]{1,200}\.(?:bat|cmd)\b(?:[^\x26|]|\x26[gl]t;|\x26amp;\d)*$</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the script of an installed program changed the system on $(win.system.computer) with a command.</description>
@@ -807,5 +850,15 @@
     <info type="text">The script of an installer registers its program.</info>
     <mitre><id>T1543</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="206509" level="3">
+    <if_sid>206002, 206003, 206119</if_sid>
+    <field name="image" type="pcre2">(?i)^C:\\Program Files(?: \(x86\))?\\.*\\(?:chrome|msedge|firefox|winword|excel|powerpnt|acrord32|acrobat)\.exe$</field>
+    <field name="command" type="pcre2" negate="yes">(?i) --(?:[\w-]*(?:launcher|cmd-prefix|extension|debugging)|headless)|\.(?:zip|7z|exe|dll|ps1)"? *$</field>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: $(image) opened a page or a document whose name has that of an attack tool.</description>
+    <info type="text">Somebody reads about the tool.</info>
   </rule>
 </group>

@@ -129,6 +129,32 @@
   </rule>
 </group>
 
+<group name="syslog,dns,">
+  <rule id="207534" level="1" accuracy="0" noalert="1">
+    <decoded_as>dnsmasq</decoded_as>
+    <description>dnsmasq: all messages.</description>
+  </rule>
+
+  <!-- These makers of antivirus products ask for the reputation of files through DNS. -->
+  <rule id="207535" level="2">
+    <if_sid>202200, 202220, 207534</if_sid>
+    <field name="dns.name" type="pcre2">^(?=.{100}).*?[^.]{30}\.[^.]{30}</field>
+    <field name="dns.name" type="pcre2" negate="yes">(?i)\.(?:sophosxl\.net|mcafee\.com|trendmicro\.com|e5\.sk)\.?$</field>
+    <description>DNS: $(srcip) asked for a name that is long enough to carry data.</description>
+  </rule>
+
+  <rule id="207536" level="10" frequency="20" timeframe="600">
+    <if_matched_sid>207535</if_matched_sid>
+    <same_srcip />
+    <distinct>dns.name</distinct>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>DNS: $(srcip) asked for 20 very long names within ten minutes, as a tunnel does.</description>
+    <info type="text">A security product looks up files or addresses through DNS.</info>
+    <mitre><id>T1048.003</id><id>T1071.004</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+</group>
+
 <group name="syslog,samba,">
   <rule id="202240" level="1" accuracy="0" noalert="1">
     <decoded_as>samba</decoded_as>

@@ -43,6 +43,7 @@
   <rule id="205505" level="8">
     <if_sid>200307, 202122, 205420</if_sid>
     <field name="command" type="pcre2">(?:^|[;&|] ?|sudo |sh -c ['"]?)(?:\S*/)?(?:(?:(?:cat|tac|less|more|head|tail|cp|tar|zip|dd|base64|xxd|strings|awk|nl|vim?|nano|e?grep) (?:.*[ =])?|scp (?:-[pqrvCO]+ |-[iPoFJ] ?\S+ |[^- ]\S* ){0,8})(?:/etc/(?:g?shadow-?|security/opasswd|krb5\.keytab)|\S*\.ssh/id_[a-z0-9]+|\S*(?:\.aws/credentials|\.git-credentials|\.netrc|\.pgpass|gcloud/\w+\.db|logins\.json|key4\.db|secrets/kubernetes\.io/serviceaccount/token)|/etc/ssh/ssh_host_\w+_key|/proc/[\d*]+/(?:mem|environ))(?:$|[ ;&|"'])|getent g?shadow(?:$|[;|>]| [|>])|unshadow |gcore |find .*-i?name ['"]?\S*(?:id_rsa|id_ed25519|id_dsa|\.kdbx|credentials|\.htpasswd|\.netrc)|e?grep -\w*[rR]\w* .*(?i:passw|PRIVATE KEY|aws_secret).* /(?:etc|home|root|var/www)?/?(?:$|[ '"])|strace .*(?:sshd|read,write.* -p))|meta-data/iam/security-credentials/\w|service-accounts/[^/ ]+/token|metadata/identity/oauth2/token</field>
+    <field name="command" type="pcre2" negate="yes">^cp -p /etc/(g?shadow) \1\.bak$</field>
     <throttle timeframe="3600">command, srcuser?, computer?</throttle>
     <description>A command reads or searches for credentials: $(command)</description>
     <mitre><id>T1003.008</id><id>T1552</id></mitre>
@@ -124,7 +125,7 @@
 
   <rule id="205514" level="7">
     <if_sid>200307, 202122, 205420</if_sid>
-    <field name="command" type="pcre2">(?:^|[;&|] ?|sudo |sh -c ['"]?)(?:\S*/)?(?:curl (?:.* )?(?:(?:-T|--upload-file) |(?:-F|--form) ?["']?\w+=@|(?:-d|--data(?:-binary)?) ?@)(?:/(?:etc|root|home|tmp|dev/shm|var/(?:tmp|lib|www|backups))/|\S*\.(?:tar|t?gz|zip|7z|sql|db)\b)|wget .*--(?:post|body)-file|(?:tar|zip|7z) .* (?:\S*/\.(?:ssh|aws|gnupg|kube)/?)(?:$|[ '"])|rclone (?:copy|sync|move) .* (?:mega|anon\w*):|(?:dig|nslookup|host) .*\$\(.*(?:base64|xxd|whoami))|\b(?:tar|cat|dd|mysqldump|pg_dump\w*|base64) .*(?:\| ?(?:nc|ncat|socat) |\| ?curl .*(?:@-|-T -)|> ?/dev/tcp/)|\b(?:nc|ncat) .*\x3c ?/|\b(?:curl|wget) .*(?:transfer\.sh|//file\.io|0x0\.st|termbin\.com|webhook\.site|\.oast\.|burpcollaborator)</field>
+    <field name="command" type="pcre2">(?:^|[;&|] ?|sudo |sh -c ['"]?)(?:\S*/)?(?:curl (?:.* )?(?:(?:-T|--upload-file) |(?:-F|--form) ?["']?\w+=@|(?:-d|--data(?:-binary)?) ?@)(?:/(?:etc|root|home|tmp|dev/shm|var/(?:tmp|lib|www|backups))/|\S*\.(?:tar|t?gz|zip|7z|sql|db)\b)|wget .*--(?:post|body)-file|(?:tar|zip|7z) .* (?:\S*/\.(?:ssh|aws|gnupg|kube)/?)(?:$|[ '"])|rclone (?:copy|sync|move) .* (?:mega|anon\w*):|(?:dig|nslookup|host) .*(?:\$\(.*(?:base64|xxd|whoami)|[\w+=-]{30}\.[\w+=-]{30}))|\b(?:tar|cat|dd|mysqldump|pg_dump\w*|base64) .*(?:\| ?(?:nc|ncat|socat) |\| ?curl .*(?:@-|-T -)|> ?/dev/tcp/)|\b(?:nc|ncat) .*\x3c ?/|\b(?:curl|wget) .*(?:transfer\.sh|//file\.io|0x0\.st|termbin\.com|webhook\.site|\.oast\.|burpcollaborator)</field>
     <throttle timeframe="3600">command, srcuser?, computer?</throttle>
     <description>A command sends files out, or packs keys: $(command)</description>
     <mitre><id>T1048</id><id>T1560.001</id></mitre>
@@ -245,6 +246,17 @@
     <throttle timeframe="3600">command, srcuser?, computer?</throttle>
     <description>A command wipes data, enters a process or unloads a protection: $(command)</description>
     <mitre><id>T1485</id><id>T1055.008</id></mitre>
+  </rule>
+
+  <rule id="207530" level="5">
+    <if_sid>205506, 205509</if_sid>
+    <field name="command" type="pcre2">^(?:sudo )?(?:/usr/bin/)?(?:(?:cp|ln|install) (?:-\w+ |\d+ )*/(?:usr|lib|opt)/[\w@./-]+ /etc/[\w@./-]+|mv (?:-f )?/etc/[\w./-]+ /etc/[\w./-]+\.dpkg-\w+|chmod 0?475[045] /(?:usr/(?:lib|libexec|share)|opt)/[\w./-]+(?:helper|sandbox|keysign))$</field>
+    <field name="command" type="pcre2" negate="yes">/tmp/|/dev/shm/|/\.</field>
+    <throttle timeframe="3600">command, srcuser?, computer?</throttle>
+    <description>A command installs a part of a service, as packages and administrators do: $(command)</description>
+    <info type="text">A package or an administrator sets a service up.</info>
+    <mitre><id>T1543.002</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
   <rule id="207501" level="5">

@@ -113,7 +113,7 @@
         <TargetObject condition="contains any">RefusePasswordChange;DisableAntiSpyware;DisableAntiVirus;DisableRealtimeMonitoring</TargetObject>
         <TargetObject condition="contains any">DisableBehaviorMonitoring;DisableIOAVProtection;DisableOnAccessProtection</TargetObject>
         <TargetObject condition="contains any">DisableScanOnRealtimeEnable;DisableScriptScanning;DisableIntrusionPreventionSystem</TargetObject>
-        <TargetObject condition="contains any">DisableBlockAtFirstSeen;DisableSR;DisableConfig;fAllowToGetHelp;DisableTaskMgr;DisableRegistryTools</TargetObject>
+        <TargetObject condition="contains any">DisableBlockAtFirstSeen;DisableSR;DisableConfig;DisableTaskMgr;DisableRegistryTools</TargetObject>
         <TargetObject condition="contains any">DisableCMD;AccessVBOM;EnableUnsafeClientMailRules;DisableInternetFilesInPV;DisableAttachmentsInPV</TargetObject>
         <TargetObject condition="contains any">DisableUnsafeLocationsInPV;EnableBDEWithNoTPM;Windows Defender\Exclusions\;\SpecialAccounts\UserList</TargetObject>
         <TargetObject condition="contains any">\Control\MiniNt;\Control\SafeBoot\;\RDP-Tcp\PortNumber;\PortProxy\v4tov4;\AMSI\Providers\</TargetObject>
@@ -154,7 +154,7 @@
     <RuleGroup groupRelation="or">
       <PipeEvent onmatch="include">
         <PipeName condition="contains any">PSEXESVC;PAExec;RemComSvc;RemCom_communicaton;csexecsvc;winexesvc;BTOBTO;lsadump;cachedump</PipeName>
-        <PipeName condition="contains any">wceservicepipe;RemCom_;\MSSE-;\postex_;\msagent_</PipeName>
+        <PipeName condition="contains any">wceservicepipe;RemCom_;\MSSE-;\postex_;\msagent_;-stdin;-stdout;-stderr;\pipe\</PipeName>
       </PipeEvent>
     </RuleGroup>
 
