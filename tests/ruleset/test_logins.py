@@ -140,3 +140,47 @@ def test_windows_failures_without_an_address_count_for_each_computer(
         for user, computer in zip(users, computers, strict=True)
     ]
     assert list_counts([(b"EventChannel", log.encode()) for log in logs], "f") == expected
+
+
+SSH = f"{HEAD}sshd[9]: Failed password for ana from 203.0.113.9 port 4000 ssh2"
+MAIL = f"{HEAD}dovecot: imap-login: Disconnected (auth failed): user=<ana>, rip=203.0.113.9"
+OWN_SERIES = {
+    "MySQL": [f"{HEAD}mysqld[9]: 2026-11-25 10:00:00 5 [Warning] Access denied for user 'ana'@'203.0.113.9'"],
+    "OpenVPN": [
+        f"{HEAD}openvpn[9]: 203.0.113.9:4000 TLS Auth Error: Auth Username/Password verification failed for peer"
+    ],
+    "nginx": [
+        '2026/11/25 10:00:00 [error] 5#5: *1 user "ana": password mismatch, client: 203.0.113.9, server: a',
+        '203.0.113.9 - ana [25/Nov/2026:10:00:00 +0000] "GET / HTTP/1.1" 401 196 "-" "curl/8"',
+    ],
+}
+
+
+@pytest.mark.parametrize("name", OWN_SERIES)
+def test_a_brute_force_against_sshd_hides_none_against_a_database_a_vpn_or_a_site(name: str) -> None:
+    attempt = [(b"file%d" % number, log.encode()) for number, log in enumerate(OWN_SERIES[name])]
+    assert list_counts([(b"syslog", SSH.encode())] * 8 + attempt * 30) == [200110, 204900]
+
+
+@pytest.mark.parametrize(
+    ("failure", "login", "expected"),
+    [
+        (MAIL, "sshd[9]: Accepted password for ana from 203.0.113.9 port 4000 ssh2", [204900, 204901]),
+        (MAIL, "sshd[9]: Accepted password for root from 203.0.113.9 port 4000 ssh2", [204900, 204901]),
+        (MAIL, "sshd[9]: Accepted publickey for ana from 203.0.113.9 port 4000 ssh2", [204900]),
+        (SSH, "sshd[9]: Accepted password for ana from 203.0.113.9 port 4000 ssh2", [200110, 200112]),
+    ],
+)
+def test_a_password_login_at_sshd_alerts_after_a_brute_force_against_any_service(
+    failure: str, login: str, expected: list[int]
+) -> None:
+    assert list_counts([(b"syslog", log.encode()) for log in [*[failure] * 8, HEAD + login]]) == expected
+
+
+@pytest.mark.parametrize(("user", "expected"), [("ana", [203102, 204901]), ("ANONYMOUS LOGON", [203102])])
+def test_an_anonymous_login_on_windows_is_no_success_of_a_brute_force(user: str, expected: list[int]) -> None:
+    logs = [
+        windows(event_id, "Security", TargetUserName=user, IpAddress="203.0.113.9", LogonType="3")
+        for event_id in [*[4625] * 8, 4624]
+    ]
+    assert list_counts([(b"EventChannel", log.encode()) for log in logs], "f") == expected

@@ -19,6 +19,9 @@ from garrison.ruleset import FOLDER
 from garrison.ruleset.host_sources import SOURCES
 from tests.api.lab import furnish
 from tests.api.reports.lab import make_blue_reader
+from tests.ruleset.running import judge_all
+from tests.ruleset.test_samples import samples
+from tests.ruleset.windows_events import build_message
 from tests.support.console.pages import console
 from tests.support.played import played
 
@@ -46,7 +49,10 @@ async def test_a_click_keeps_the_groups_own_settings_and_files_until_they_are_re
         assert all(lab.node.cluster.wanted[path] for path in written)  # so no concurrent change is lost
         folder |= {Path(path).name: content for path, content in written.items() if content}
         written.clear()
-        await lab.ask("POST", "/groups/blue/preset", form | {"replace": "1"})
+        page = str((await lab.ask("POST", "/groups/blue/preset", form | {"replace": "1"})).body.content)
+        assert (
+            page.count("The group keeps its own.") == 1
+        )  # Security; the preset's other entries are unchanged
         assert written == {SYSMON: (FILES / "garrison-sysmon.xml").read_bytes()}
 
 
@@ -105,3 +111,65 @@ def test_sysmon_logs_each_registry_key_that_the_rules_watch_for_all_programs() -
     for path in FOLDER.glob("*/starter-windows-registry"):
         watched += re.findall(r"(?m)^([^#\n].*):(?!by_hand)\w+$", path.read_text())
     assert [key for key in watched if not any(part in key.lower() for part in logged)] == []
+
+
+def test_the_presets_name_each_channel_of_the_rules_except_those_of_exchange_and_iis() -> None:
+    rules = "".join(path.read_text() for path in (FOLDER / "rules").glob("*.xml"))
+    patterns = re.findall(r'"win.system.channel" type="osmatch">(.*?)<', rules)
+    channels = {part.strip("^$") for pattern in patterns for part in pattern.split("|")}
+    assert channels - {*PRESETS["domain-controller"].locations, "Application", "System"} == {
+        "MSExchange Management",
+        "Microsoft-IIS-Configuration/Operational",
+    }
+
+
+SYSMON_FILTERS = {
+    "1": "ProcessCreate",
+    "7": "ImageLoad",
+    "9": "RawAccessRead",
+    "11": "FileCreate",
+    "13": "RegistryEvent",
+    "17": "PipeEvent",
+    "22": "DnsQuery",
+}
+
+
+def matches(condition: ElementTree.Element, event: dict[str, str]) -> bool:
+    """Apply one condition of Sysmon as Microsoft documents it."""
+    if condition.tag == "Rule":
+        return all(matches(part, event) for part in condition)
+    value, text = event.get(condition.tag, "").lower(), (condition.text or "").lower()
+    return {
+        "is": value == text,
+        "end with": value.endswith(text),
+        "contains": text in value,
+        "contains any": any(part in value for part in text.split(";")),
+    }[condition.attrib["condition"]]
+
+
+def test_sysmon_logs_the_events_that_raise_alerts() -> None:
+    events = [
+        {"windows": "Sysmon/17", "PipeName": name} for name in (r"\other-pc-7-stdin", r"\x\pipe\spoolss")
+    ]
+    for name in re.findall(
+        r"(?m)^(\S+\.exe):(?:shell|proxy|document|server)",
+        (FOLDER / "tables/starter-windows-programs").read_text(),
+    ):
+        events += [
+            {"windows": "Sysmon/11", "Image": rf"C:\x\{name}", "TargetFilename": r"C:\Users\Public\a.exe"}
+        ]
+    verdicts = judge_all([(b"EventChannel", build_message(event).encode()) for event in events], queue="f")
+    assert all(verdict.level >= 7 for verdict in verdicts)
+    logs = [param.values[0]["logs"][-1] for param in samples() if param.values[0]["level"] >= 5]
+    events += [log for log in logs if isinstance(log, dict) and log.get("windows", "").startswith("Sysmon/")]
+    config = ElementTree.parse(FILES / "garrison-sysmon.xml")
+
+    def is_logged(event: dict[str, str]) -> bool:
+        filters = config.findall(".//" + SYSMON_FILTERS[event["windows"].removeprefix("Sysmon/")])
+        return bool(filters) and all(
+            any(matches(condition, {"EventType": "SetValue"} | event) for condition in conditions)
+            == (conditions.get("onmatch") == "include")
+            for conditions in filters
+        )
+
+    assert [event for event in events if not is_logged(event)] == []

@@ -83,4 +83,11 @@ def test_one_action_on_windows_proves_each_source_that_reports_it(tmp_path: Path
         assert (status, list_rules(result)) == (0, {"process-creation": ["207903"], "sysmon": ["207903"]})
         report = nodes.garrison("w1", "quiet").stdout
         assert "\npowershell-scripts " in report and "\nsysmon " not in report
+
+        def fail_login(mark: str) -> None:
+            event = windows(1, "Security", 4625, TargetUserName=mark, IpAddress="127.0.0.1")
+            agent.send(b"f:EventChannel:" + event.message)
+
+        for _ in range(2):  # the throttle of failed logins must not hide the second test
+            assert run_selftest(nodes, "1", fail_login, "--source=security")[0] == 0
         agent.close()

@@ -17,13 +17,14 @@ class HostStep(Struct, frozen=True):
     command: str
 
 
+LocationOutcome = Literal["added", "unchanged", "kept"]
 FileOutcome = Literal["added", "unchanged", "kept", "replaced"]
 
 
 class AppliedPreset(Struct, frozen=True):
     """The outcome for each location and file, and the remaining `steps`. `kept` means that the group's own one stays."""
 
-    locations: dict[str, Literal["added", "kept"]]
+    locations: dict[str, LocationOutcome]
     files: dict[str, FileOutcome]
     steps: tuple[HostStep, ...]
 
@@ -117,15 +118,27 @@ PRESETS: Mapping[str, Preset] = {
 }
 
 
-def list_absent_locations(preset: Preset, agent_conf: bytes) -> list[str]:
-    """Return the preset's locations that a valid `agent.conf` names in none of its blocks."""
-    named = {
-        location.text.strip().lower()
+def compare_locations(name: str, agent_conf: bytes) -> dict[str, LocationOutcome]:
+    """Return the outcome for each location of a preset in a valid `agent.conf`. It lacks those that are `added`."""
+    locations = list(PRESETS[name].locations)
+    present, shipped = _read_entries(agent_conf), _read_entries(format_block(name, locations))
+    outcomes: dict[str, LocationOutcome] = {}
+    for location in locations:
+        entry = present.get(location.lower())
+        outcomes[location] = (
+            "unchanged" if entry == shipped[location.lower()] else "kept" if entry else "added"
+        )
+    return outcomes
+
+
+def _read_entries(agent_conf: bytes) -> dict[str, tuple[dict[str, str], dict[str, str]]]:
+    """Return the last entry of each location: the attributes of its block, and its options."""
+    return {
+        location.text.lower(): (block.attributes, {option.name: option.text for option in localfile.children})
         for block in decode_xml(agent_conf.decode(), "agent.conf").children
         for localfile in block.find_children("localfile")
         for location in localfile.find_children("location")
     }
-    return [location for location in preset.locations if location.lower() not in named]
 
 
 def format_block(name: str, locations: list[str]) -> bytes:

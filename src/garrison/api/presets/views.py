@@ -16,8 +16,9 @@ from garrison.api.presets.catalog import (
     PRESETS,
     AppliedPreset,
     FileOutcome,
+    LocationOutcome,
+    compare_locations,
     format_block,
-    list_absent_locations,
 )
 from garrison.api.shared_files import edit_shared_file
 from garrison.core.rpc import Document, T, to_json_values
@@ -41,9 +42,8 @@ def build_preset_route() -> Route:
 async def _apply_preset(call: Call, api: Api) -> Document:
     require_group_access(call, api, call["group_id"], "group:update_config")
     preset = PRESETS[call["preset"]]
-    added = await _add_locations(call, api)
     applied = AppliedPreset(
-        {location: "added" if location in added else "kept" for location in preset.locations},
+        await _add_locations(call, api),
         {name: await _add_file(call, api, name) for name in preset.files},
         preset.steps,
     )
@@ -65,15 +65,16 @@ async def _edit_file(
     return await edit_shared_file(call, api, f"etc/shared/{call['group_id']}/{name}", read, edit)
 
 
-async def _add_locations(call: Call, api: Api) -> list[str]:
-    """Append the preset's logs to `agent.conf`, and return those that it lacked. Agents ignore an invalid file."""
+async def _add_locations(call: Call, api: Api) -> dict[str, LocationOutcome]:
+    """Append the preset's logs to `agent.conf`, and return their outcomes. Agents ignore an invalid file."""
     path, name = f"etc/shared/{call['group_id']}/agent.conf", call["preset"]
 
-    async def append_block(content: bytes | None) -> tuple[bytes, list[str]]:
+    async def append_block(content: bytes | None) -> tuple[bytes, dict[str, LocationOutcome]]:
         text = content if content and content.strip() else AGENT_CONF_TEMPLATE
         await api.thread_pool(lambda: require_valid_agent_conf(text, path, api))
-        absent = await api.thread_pool(lambda: list_absent_locations(PRESETS[name], text))
-        return text + format_block(name, absent) if absent else text, absent
+        outcomes = await api.thread_pool(lambda: compare_locations(name, text))
+        absent = [location for location, outcome in outcomes.items() if outcome == "added"]
+        return text + format_block(name, absent) if absent else text, outcomes
 
     return await _edit_file(call, api, "agent.conf", append_block)
 

@@ -101,11 +101,21 @@ def _list_rule_paths(program: Program) -> list[tuple[Rule, ...]]:
 
 
 def _find_reached_rules(paths: Sequence[tuple[int, ...]], matched_rule_ids: Collection[int]) -> set[int]:
-    """Return the matched rules and all rules above them."""
+    """Return the matched rules and the rules above them.
+
+    A rule with several parents stands for all of them only if no parent is known to have matched. Otherwise one brute
+    force would prove that every program sends its logins.
+    """
+    parents: dict[int, set[int]] = defaultdict(set)
+    for path in paths:
+        parents[path[-1]].update(path[-2:-1])
     reached = set(matched_rule_ids)
-    for path in reversed(paths):
-        if path[-1] in reached:
-            reached.update(path)
+    for rule in reversed(parents):
+        if rule in reached and len(parents[rule]) == 1:
+            reached |= parents[rule]
+    for rule in reversed(parents):
+        if rule in reached and reached.isdisjoint(parents[rule]):
+            reached |= parents[rule]
     return reached
 
 

@@ -112,8 +112,8 @@
 
 <decoder name="our-pam-denied">
   <parent>pam</parent>
-  <prematch type="pcre2">^\S+ [Aa]ccess denied for user |^Invalid verification code for </prematch>
-  <regex type="pcre2">^(?:\S+ [Aa]ccess denied for user `?|Invalid verification code for )([^\s':]+)(?:' from `(?:::ffff:)?(\d+\.[\d.]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]+)'\s*$)?</regex>
+  <prematch type="pcre2">^\S+ [Aa]ccess denied for user |^pam_listfile\S+ Refused user |^Invalid verification code for </prematch>
+  <regex type="pcre2">^(?:\S+ [Aa]ccess denied for user `?|\S+ Refused user |Invalid verification code for )([^\s':]+)(?:' from `(?:::ffff:)?(\d+\.[\d.]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]+)'\s*$)?</regex>
   <order>dstuser, srcip</order>
 </decoder>
 

@@ -28,6 +28,12 @@
   <order>status, action, dstuser, result, srcuser, srcip</order>
 </decoder>
 
+<decoder name="our-kerberos-line">
+  <parent>kerberos</parent>
+  <regex type="pcre2">^(?:\S+: )?(chpw) request from (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]) for ((\S+)): (.*\S)</regex>
+  <order>action, srcip, srcuser, dstuser, result</order>
+</decoder>
+
 <!-- FreeRADIUS:  (3) Login incorrect (reason): [ana] (from client switch-1 port 0 cli 203.0.113.9) -->
 <decoder name="freeradius">
   <program_name type="pcre2">^(?:radiusd|freeradius)$</program_name>

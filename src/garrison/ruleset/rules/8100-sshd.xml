@@ -17,7 +17,7 @@
       <id>T1078</id>
       <id>T1021.004</id>
     </mitre>
-    <group>authentication_success,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
+    <group>authentication_success,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,service_login_accepted,</group>
   </rule>
 
   <rule id="200102" level="5">
@@ -28,7 +28,7 @@
       <id>T1078.003</id>
       <id>T1021.004</id>
     </mitre>
-    <group>authentication_success,pci_dss_10.2.2,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.6,</group>
+    <group>authentication_success,pci_dss_10.2.2,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.6,service_login_accepted,</group>
   </rule>
 
   <rule id="200103" level="5">

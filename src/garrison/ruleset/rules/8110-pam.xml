@@ -169,7 +169,7 @@
 
   <rule id="200230" level="5">
     <if_sid>200200</if_sid>
-    <regex type="pcre2">^\S+ [Aa]ccess denied for user |^Invalid verification code for </regex>
+    <regex type="pcre2">^\S+ [Aa]ccess denied for user |^pam_listfile\S+ Refused user |^Invalid verification code for </regex>
     <throttle timeframe="3600">dstuser, srcip?</throttle>
     <description>PAM: an access rule or a second factor refused $(dstuser).</description>
     <group>access_denied,pci_dss_10.2.4,</group>

@@ -12,7 +12,7 @@
     <alias name="plain_url" decode="url">url</alias>
     <alias name="id">status, status_code, statusCode, response_status, response_code, DownstreamStatus, http.response.status_code</alias>
     <alias name="protocol">request_method, method, RequestMethod, request.method, http.request.method</alias>
-    <alias name="user_agent">http_user_agent, userAgent, agent, user_agent.original</alias>
+    <alias name="user_agent">http_user_agent, userAgent, agent, user_agent.original, request.headers.User-Agent</alias>
     <alias name="site">backend, server_name, vhost, http_host, host, RequestHost, request.host, url.domain</alias>
     <alias name="srcuser">remote_user, remoteUser, ClientUsername</alias>
     <description>Web access: all requests.</description>
@@ -189,12 +189,14 @@
     <group>authentication_failures,pci_dss_6.5,pci_dss_10.2.4,pci_dss_11.4,nist_800_53_AC.7,</group>
   </rule>
 
-  <!-- The request had credentials: the line names a user, or Caddy lists the header. -->
+  <!-- The request had credentials: the line names a user, or Caddy lists the header.
+    The error log reports the same refusal, and both lines share only the address, so that names their series. -->
   <rule id="207130" level="5">
     <if_sid>201022</if_sid>
     <id>^401$</id>
     <regex type="pcre2">^[^\["]* - [^\s\["-][^\["]* \[|"Authorization": ?\[</regex>
     <alias name="dstuser">srcuser</alias>
+    <alias name="login.series">srcip</alias>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Web access: a login failed from $(srcip).</description>
     <info type="text">A user mistypes a password, or a script keeps an old token.</info>
@@ -384,6 +386,7 @@
   <rule id="201105" level="5">
     <if_sid>201101</if_sid>
     <match>authentication failure|password mismatch|not found: /|AH01617|AH01618|AH01614</match>
+    <alias name="login.series">srcip</alias>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Apache: a login failed from $(srcip).</description>
     <mitre>
@@ -491,6 +494,7 @@
   <rule id="201124" level="5">
     <if_sid>201120, 201121</if_sid>
     <match> client login failed: "|: password mismatch, | was not found in </match>
+    <alias name="login.series">srcip</alias>
     <throttle timeframe="3600" series="nginx-login">srcip</throttle>
     <description>nginx: a login failed from $(srcip).</description>
     <mitre>

@@ -150,7 +150,7 @@
   <rule id="207122" level="2">
     <if_sid>202241</if_sid>
     <status>^NT_STATUS_NO_SUCH_USER$</status>
-    <regex type="pcre2">(?i)\\\[guest\] at | with \[No-Password\] status |"clientAccount": ?"guest"|"passwordType": ?"No-Password"</regex>
+    <regex type="pcre2">(?i)\\\[(?:guest)?\] at | with \[No-Password\] status |"clientAccount": ?"(?:guest)?"|"passwordType": ?"No-Password"</regex>
     <description>Samba: $(srcip) connected as a guest.</description>
   </rule>
 
@@ -252,6 +252,7 @@
 <group name="syslog,squid,">
   <rule id="202260" level="1" accuracy="0" noalert="1">
     <decoded_as>squid</decoded_as>
+    <alias name="dstuser">srcuser</alias>
     <description>Squid: all events.</description>
   </rule>
 
@@ -273,7 +274,6 @@
   <rule id="202263" level="5">
     <if_sid>202262</if_sid>
     <user type="pcre2">.</user>
-    <alias name="dstuser">srcuser</alias>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Squid: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>

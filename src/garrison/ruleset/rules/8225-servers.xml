@@ -37,7 +37,7 @@
 
   <rule id="207023" level="5">
     <if_sid>207020</if_sid>
-    <action type="pcre2">^(?:create|delete|modify|rename|chpass|randkey|setkey)_</action>
+    <action type="pcre2">^(?:create|delete|modify|rename|chpass|randkey|setkey)_|^chpw$</action>
     <field name="result" type="pcre2">^success$</field>
     <description>Kerberos: $(srcuser) changed $(dstuser): $(action).</description>
     <info type="text">An administrator maintains principals, or a host renews its keys.</info>
@@ -124,8 +124,7 @@
   </rule>
 
   <rule id="207043" level="3">
-    <if_sid>207040</if_sid>
-    <field name="tag" type="pcre2">^97$</field>
+    <if_sid>207041</if_sid>
     <status>^0$</status>
     <user type="pcre2">.</user>
     <throttle timeframe="3600">dstuser, srcip?</throttle>

@@ -31,6 +31,7 @@
   <rule id="202402" level="5">
     <if_sid>202399, 202400</if_sid>
     <field name="message" type="pcre2">^(?:no pg_hba\.conf entry|pg_hba\.conf rejects (?:replication )?connection) </field>
+    <alias name="login.series">program_name, location</alias>
     <throttle timeframe="3600" series="postgresql-login">srcip</throttle>
     <description>PostgreSQL: $(srcip) may not log in as $(dstuser).</description>
     <mitre>
@@ -140,6 +141,7 @@
   <rule id="202431" level="5">
     <if_sid>202430</if_sid>
     <regex type="pcre2">Access denied for user '|,FAILED_CONNECT,[^,]*,[^,]*,(?:1045|1698)</regex>
+    <alias name="login.series">program_name, location</alias>
     <throttle timeframe="3600" series="mysql-login">srcip</throttle>
     <description>MySQL: a login of $(dstuser) failed from $(srcip).</description>
     <mitre>

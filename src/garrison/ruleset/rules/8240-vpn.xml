@@ -19,6 +19,7 @@
   <rule id="202502" level="5">
     <if_sid>202500</if_sid>
     <match>TLS Auth Error: Auth Username/Password verification failed for peer|VERIFY ERROR: |Received control message: AUTH_FAILED|' could not authenticate</match>
+    <alias name="login.series">program_name, location</alias>
     <throttle timeframe="3600" series="openvpn-login">srcip</throttle>
     <description>OpenVPN: a login failed from $(srcip).</description>
     <mitre>

@@ -2,6 +2,7 @@
   The counts for the failed logins of all programs. A rule joins with the group `service_login_failed` or
   `service_login_accepted`, and with the fields `srcip` and `dstuser`. Many refusals are logged twice, for example by PAM
   and by the server. So each kind of line counts by itself (`login.kind`), and the counts share one throttled series.
+  Databases, OpenVPN and web servers set `login.series`, so that the bots at other ports hide no attack on them.
 -->
 
 <group name="correlation,">
@@ -12,7 +13,7 @@
     <if_matched_group>service_login_failed</if_matched_group>
     <same_srcip />
     <same_field>login.kind</same_field>
-    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?, login.series?</throttle>
     <description>Brute force: 8 failed logins from $(srcip) within five minutes.</description>
     <info type="text">A client repeats an old password.</info>
     <mitre><id>T1110</id></mitre>
@@ -23,7 +24,7 @@
   <rule id="203102" level="10">
     <if_sid>204900</if_sid>
     <field name="win.system.eventID" type="osmatch">^4625$</field>
-    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?, login.series?</throttle>
     <description>Windows: brute force: 8 failed logins from $(srcip) within five minutes.</description>
     <info type="text">A service or a mapped drive repeats an old password.</info>
     <mitre><id>T1110.001</id></mitre>
@@ -34,7 +35,7 @@
     <if_matched_group>service_login_failed</if_matched_group>
     <same_srcip />
     <distinct>user</distinct>
-    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?, login.series?</throttle>
     <description>Password spraying: logins of 5 users failed from $(srcip) within ten minutes.</description>
     <info type="text">Many users share one address, such as that of an office or of an application.</info>
     <mitre><id>T1110.003</id></mitre>
@@ -50,7 +51,7 @@
     <same_field>login.host</same_field>
     <same_user />
     <same_field>login.kind</same_field>
-    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?, account_type?, login.series?</throttle>
     <description>Brute force: 8 logins of $(dstuser) without a source address failed within two minutes.</description>
     <info type="text">A phone or a service repeats an old password.</info>
     <mitre><id>T1110.001</id></mitre>
@@ -64,15 +65,17 @@
     <if_matched_group>service_login_failed</if_matched_group>
     <same_field>login.host</same_field>
     <distinct>user</distinct>
-    <throttle timeframe="3600" series="login">srcip|login.host, dstip|devname|dvchost|win.system.computer?, account_type?</throttle>
+    <throttle timeframe="3600" series="login">srcip|login.host, dstip|devname|dvchost|win.system.computer?, account_type?, login.series?</throttle>
     <description>Password spraying: logins of 5 users without a source address failed on $(login.host) within a minute.</description>
     <info type="text">Many users log in at once on a large site, or its directory is down.</info>
     <mitre><id>T1110.003</id></mitre>
     <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
   </rule>
 
+  <!-- A key or an anonymous login is no guessed password. -->
   <rule id="204901" level="12" timeframe="900">
     <if_group>service_login_accepted</if_group>
+    <regex type="pcre2" negate="yes">^Accepted publickey |^\{"win":.*"targetUserName":"ANONYMOUS LOGON"</regex>
     <if_matched_group>login_guessing</if_matched_group>
     <same_srcip />
     <throttle timeframe="3600">srcip, dstuser?, dstip|devname|dvchost|win.system.computer?</throttle>

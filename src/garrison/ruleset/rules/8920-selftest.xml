@@ -16,7 +16,7 @@
   </rule>
 
   <rule id="207902" level="3">
-    <if_sid>202122</if_sid>
+    <if_sid>202114</if_sid>
     <field name="command" type="pcre2">^/bin/true garrisontest[0-9a-f]{8}$</field>
     <description>Self-test: a command of the audit log arrived.</description>
   </rule>
@@ -25,6 +25,14 @@
   <rule id="207903" level="3">
     <if_sid>203099</if_sid>
     <regex type="pcre2">garrisontest[0-9a-f]{8}\b</regex>
+    <options>no_full_log</options>
+    <description>Self-test: the event $(win.system.eventID) of $(win.system.channel) arrived.</description>
+  </rule>
+
+  <!-- The rule for failed logins alerts once an hour, so it would hide a second test. No account has this name. -->
+  <rule id="207904" level="3">
+    <if_sid>203101, 203119</if_sid>
+    <field name="win.eventdata.targetUserName" type="pcre2">^garrisontest[0-9a-f]{8}$</field>
     <options>no_full_log</options>
     <description>Self-test: the event $(win.system.eventID) of $(win.system.channel) arrived.</description>
   </rule>

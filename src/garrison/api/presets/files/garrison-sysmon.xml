@@ -66,7 +66,7 @@
       </ProcessAccess>
     </RuleGroup>
 
-    <!-- 11: autostart files, web scripts, dumps, known tools, and programs that a shell, document or server writes. -->
+    <!-- 11: autostart files, web scripts, dumps, known tools, and programs that a shell, tool, document or server writes. -->
     <RuleGroup groupRelation="or">
       <FileCreate onmatch="include">
         <TargetFilename condition="contains any">\Programs\Startup\;.dmp;\ntds.dit;mimilsa.log;kiwissp.log;.kirbi;mimidrv.sys;RTCore64.sys;gdrv.sys</TargetFilename>
@@ -80,6 +80,10 @@
         </Rule>
         <Rule groupRelation="and">
           <Image condition="contains any">\cmd.exe;\powershell.exe;\pwsh.exe;\wscript.exe;\cscript.exe;\mshta.exe</Image>
+          <TargetFilename condition="contains any">.exe;.dll;.scr;.bat;.vbs;.ps1;.hta</TargetFilename>
+        </Rule>
+        <Rule groupRelation="and">
+          <Image condition="contains any">\regsvr32.exe;\certutil.exe;\bitsadmin.exe;\cmstp.exe;\installutil.exe;\regasm.exe;\regsvcs.exe;\msbuild.exe;\wmic.exe;\odbcconf.exe;\mavinject.exe;\forfiles.exe;\msxsl.exe</Image>
           <TargetFilename condition="contains any">.exe;.dll;.scr;.bat;.vbs;.ps1;.hta</TargetFilename>
         </Rule>
         <Rule groupRelation="and">
@@ -154,7 +158,8 @@
     <RuleGroup groupRelation="or">
       <PipeEvent onmatch="include">
         <PipeName condition="contains any">PSEXESVC;PAExec;RemComSvc;RemCom_communicaton;csexecsvc;winexesvc;BTOBTO;lsadump;cachedump</PipeName>
-        <PipeName condition="contains any">wceservicepipe;RemCom_;\MSSE-;\postex_;\msagent_</PipeName>
+        <PipeName condition="contains any">wceservicepipe;RemCom_;\MSSE-;\postex_;\msagent_;-stdin;-stdout;-stderr</PipeName>
+        <PipeName condition="contains any">\pipe\spoolss;\pipe\srvsvc;\pipe\epmapper</PipeName>
       </PipeEvent>
     </RuleGroup>
 
