@@ -15,8 +15,9 @@
     <description>Self-test: a message of the audit log arrived.</description>
   </rule>
 
+  <!-- The record comes alone, or joined with its system call, with or without a key. -->
   <rule id="207902" level="3">
-    <if_sid>202114</if_sid>
+    <if_sid>202100, 202112, 202114</if_sid>
     <field name="command" type="pcre2">^/bin/true garrisontest[0-9a-f]{8}$</field>
     <description>Self-test: a command of the audit log arrived.</description>
   </rule>
