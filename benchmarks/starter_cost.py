@@ -34,12 +34,16 @@ def main() -> int:
         print(error, file=sys.stderr)
         return 2
     arrivals = read_fleet(EVENTS)
-    analyzers = [Analyzer(compile_program(load_ruleset_from_folder(one)), host_name=b"manager") for one in folders]
+    analyzers = [
+        Analyzer(compile_program(load_ruleset_from_folder(one)), host_name=b"manager") for one in folders
+    ]
     # The rulesets take turns, because the speed of a machine drifts. The first round warms up.
     rounds = [[_measure_us(analyzer, arrivals) for analyzer in analyzers] for _ in range(ROUNDS + 1)][1:]
     before, now = map(statistics.median, zip(*rounds, strict=True))
     ratio = statistics.median(new / old for old, new in rounds)
-    print(f"fleet with the starter rules: {now:.1f} us; with those of 0.4.0: {before:.1f} us; ratio {ratio:.2f}")
+    print(
+        f"fleet with the starter rules: {now:.1f} us; with those of 0.4.0: {before:.1f} us; ratio {ratio:.2f}"
+    )
     return 0
 
 

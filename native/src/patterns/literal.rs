@@ -4,12 +4,17 @@
 //! trigrams once. A `Screen` then tests three bits for each text.
 
 use std::borrow::Cow;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use memchr::memmem::Finder;
 
 const FILTER_BITS: usize = 8_192;
+/// The filter of a long log costs more than a few searches, and most Windows events meet only one or two screens. So
+/// such a log passes its first screens without a filter.
+const LONG_LOG_BYTES: usize = 512;
+const OPEN_SCREENS: u8 = 3;
 
 /// A text that a pattern is tried on.
 #[derive(Clone, Copy)]
@@ -47,11 +52,12 @@ pub struct PreparedLog {
     pub text: Bytes,
     lowered: OnceLock<Vec<u8>>,
     trigrams: OnceLock<[u64; FILTER_BITS / 64]>,
+    screens_met: AtomicU8,
 }
 
 impl PreparedLog {
     pub fn new(text: Bytes) -> Self {
-        Self { text, lowered: OnceLock::new(), trigrams: OnceLock::new() }
+        Self { text, lowered: OnceLock::new(), trigrams: OnceLock::new(), screens_met: AtomicU8::new(0) }
     }
 
     pub fn as_subject(&self) -> Subject<'_> {
@@ -64,7 +70,9 @@ impl PreparedLog {
 
     /// Return False if the log surely has none of the screen's texts.
     pub fn passes(&self, screen: &Screen) -> bool {
-        if screen.is_empty() {
+        let is_early =
+            || self.text.len() > LONG_LOG_BYTES && self.screens_met.fetch_add(1, Ordering::Relaxed) < OPEN_SCREENS;
+        if screen.is_empty() || (self.trigrams.get().is_none() && is_early()) {
             return true;
         }
         let filter = self.trigrams.get_or_init(|| {
