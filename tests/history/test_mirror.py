@@ -20,11 +20,12 @@ from garrison.core.errors import PeerError, Refused, StoreError
 from garrison.core.zstd import compress_quickly, decompress_exactly
 from garrison.history.copies import copy_store, mirror_client
 from garrison.history.copies.copy_store import CopyStore
+from garrison.history.copies.identity_store import FILE_NAME, is_identity_damaged
 from garrison.history.copies.mirror_client import HeldCopy, MirrorClient
 from garrison.history.copies.rpc import ReadTail
 from garrison.history.copies.sealer import seal_mirror
 from garrison.history.copies.source import HistorySource
-from garrison.history.folder_store import SegmentFolder
+from garrison.history.folder_store import SegmentFolder, ensure_history_root
 from garrison.history.source_logs import list_log_paths
 from garrison.history.upkeep_store import close_shortened_files
 from garrison.outputs.cursor import FileMark, OutputCursor
@@ -194,12 +195,31 @@ async def test_a_file_that_is_shorter_than_its_segment_hides_no_new_alert(tmp_pa
     seal_all(pair.own)
     await pair.catch_up()
     path.write_bytes(path.read_bytes().splitlines(keepends=True)[0])
-    close_shortened_files(pair.own)
+    close_shortened_files(pair.own, expects_refill=False)
     _, successor = list_log_paths(pair.own, "alerts")[-1]
     successor.write_bytes(write_alerts(tmp_path / "new", NOON + 9).read_bytes())
     await pair.catch_up()
     await pair.client.return_lost_alerts()
     assert times_of(pair.own) == await pair.catch_up() == [NOON, NOON + 1, NOON + 2, NOON + 9]
+
+
+@played
+async def test_refill_after_a_damaged_identity_hides_no_new_alert_of_a_shortened_file(tmp_path: Path) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
+    await pair.catch_up()
+    assert list(seal_mirror(pair.held, KEY)) == [] and not is_identity_damaged(pair.own)
+    path.write_bytes(path.read_bytes().splitlines(keepends=True)[0])
+    (ensure_history_root(pair.own) / FILE_NAME).write_text('{"node":')
+    close_shortened_files(pair.own, expects_refill=is_identity_damaged(pair.own))
+    with list_log_paths(pair.own, "alerts")[-1][1].open("ab") as current:
+        current.write(write_alerts(tmp_path / "new", NOON + 9).read_bytes())
+    copy = SegmentFolder(pair.held, "alerts", KEY)
+    for segment in copy.list_segments():
+        SegmentFolder(pair.own, "alerts").store_segment_copy(
+            segment, copy.get_segment_path(segment).read_bytes()
+        )
+    assert times_of(pair.own) == [NOON, NOON + 1, NOON + 2, NOON + 9]
 
 
 @played

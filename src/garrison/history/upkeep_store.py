@@ -246,20 +246,19 @@ def _list_files_under_retention(survey: FolderSurvey) -> list[StoredFile]:
     return stored_files
 
 
-def close_shortened_files(logs: Path) -> None:
+def close_shortened_files(logs: Path, *, expects_refill: bool) -> None:
     """Give each current log file a successor if its segments reach beyond its end. Call this before the first write.
 
-    Else the segments would hide the new records at the same offsets. Raises `OSError` or `StoreError`.
+    Else the segments would hide the new records at the same offsets. A refill brings its segments only later, so with
+    `expects_refill` every file gets a successor. Raises `OSError` or `StoreError`.
     """
     for kind in KINDS:
         for day_ms, path in list_log_paths(logs, kind)[-1:]:
             file, name = read_log_file_metadata(path), parse_file_name(STREAMS[kind], path.name)
             segments = SegmentFolder(logs, kind).list_segments(day_ms - DAY_MS)
-            if (
-                name
-                and not file.is_compressed
-                and any(one.source == file.source and one.end > file.size_bytes for one in segments)
-            ):
-                log.warning("%s has lost its end, so new records go to the next file.", path)
+            is_shortened = any(one.source == file.source and one.end > file.size_bytes for one in segments)
+            if name and not file.is_compressed and (is_shortened or expects_refill):
+                verb = "has" if is_shortened else "may have"
+                log.warning("%s %s lost its end, so new records go to the next file.", path, verb)
                 day = date.fromtimestamp(day_ms / 1000)
                 (logs / DayFile(stream=STREAMS[kind], day=day, part=name.part + 1).path).touch(FILE_MODE)

@@ -74,6 +74,17 @@ def load_identity(logs: Path, node: str, entropy: Entropy, at: int) -> HistoryId
     return new
 
 
+def is_identity_damaged(logs: Path) -> bool:
+    """Return True if `load_identity` will replace a damaged identity. Raises `OSError`."""
+    try:
+        decode((logs / ROOT / FILE_NAME).read_bytes(), HistoryIdentity)
+    except FileNotFoundError:
+        return False
+    except PeerError:
+        return True
+    return False
+
+
 def save_identity(logs: Path, identity: HistoryIdentity) -> None:
     """Store the identity durably. Raises `StoreError`."""
     try:
