@@ -28,11 +28,12 @@ Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Li
 | an alert of level 7 or more | stock rules | starter | starter and SigmaHQ |
 | --- | --- | --- | --- |
 | 122 recorded attacks on Windows | 12 % | 77 % | 81 % |
+| the same with only a stock agent's default channels, but the recorder's audit policy | 11 % | 55 % | 60 % |
 | 41 CloudTrail calls from real attacks; many are ordinary work too | 0 % | 17 % | 17 % |
 | alerts for 784 Windows events that no Sigma rule matches | 2 | 1 | 1 |
 | 92 cases of 18 real servers, judged right at any level | 25 % | 100 % | 100 % |
 
-**The rules see only what the hosts send.** With a stock agent's defaults, most Windows rules get no event. [Presets](host-sources.md) switch the sources on, and a self-test proves them.
+**The rules see only what the hosts send.** Windows records no command lines by default, and a stock agent reads neither Sysmon nor PowerShell. Most Windows rules then get no event. [Presets](host-sources.md) switch the sources on, and a self-test proves them.
 
 **It does not detect:**
 

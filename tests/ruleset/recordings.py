@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import lzma
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from garrison.analysis.event import Arrival, Verdict
@@ -20,14 +20,17 @@ MIN_LEVEL = 7
 """An alert of this level asks for a look, so it counts as a detection or as a false alarm."""
 
 
-def judge_attacks(program: Program, path: Path) -> dict[str, bool]:
-    """Return for each recording in the file whether it is detected. The events of a session arrive at once."""
+def judge_attacks(program: Program, path: Path, is_sent: Callable[[str], bool] = bool) -> dict[str, bool]:
+    """Return for each recording in the file whether it is detected by the logs that `is_sent` accepts.
+
+    The events of a session arrive at once.
+    """
     results = {}
     for row in map(json.loads, lzma.decompress(path.read_bytes()).splitlines()):
         sessions = (
             [
                 Arrival(session["queue"], session["location"].encode(), log.encode(), START)
-                for log in session["log"]
+                for log in filter(is_sent, session["log"])
             ]
             for session in row["sessions"]
         )

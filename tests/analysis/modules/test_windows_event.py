@@ -93,7 +93,7 @@ def test_starter_rules_test_and_show_the_plain_value() -> None:
         analyzer.analyze(Arrival("f", b"EventChannel", message.encode(), 1.8e9))
         for message in (windows(CommandLine=command), windows(17, Image=image, PipeName=r"\PSEXESVC"))
     )
-    assert cleared and cleared.rule and cleared.rule.id == 203225
+    assert cleared and cleared.rule and cleared.rule.id == 206005
     assert cleared.event.by_name[b"command"] == command.encode()
     assert started and image.encode() in started.description
 

@@ -125,12 +125,17 @@ def test_the_presets_name_each_channel_of_the_rules_except_those_of_exchange_and
 
 SYSMON_FILTERS = {
     "1": "ProcessCreate",
+    "3": "NetworkConnect",
+    "6": "DriverLoad",
     "7": "ImageLoad",
+    "8": "CreateRemoteThread",
     "9": "RawAccessRead",
+    "10": "ProcessAccess",
     "11": "FileCreate",
     "13": "RegistryEvent",
     "17": "PipeEvent",
     "22": "DnsQuery",
+    "25": "ProcessTampering",
 }
 
 
