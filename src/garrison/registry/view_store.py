@@ -22,6 +22,9 @@ log = logging.getLogger(__name__)
 MIN_WRITE_INTERVAL_S = 1.0
 """Minimum pause between two writes of the registry's copy on disk."""
 
+MAX_WRITE_INTERVAL_S = 60.0
+"""Maximum pause between two writes. A write may be slow only because the disk stalls for a while."""
+
 MAX_WRITE_TIME_SHARE = 0.05
 """Maximum fraction of its time that a node spends rewriting the registry's copy on disk.
 
@@ -88,7 +91,8 @@ class LocalCopyStore:
             began = self._clock.monotonic()
             await self.save()
             took = self._clock.monotonic() - began
-            await sleep_or_stop(self._clock, max(MIN_WRITE_INTERVAL_S, took / MAX_WRITE_TIME_SHARE), stop)
+            pause_s = max(MIN_WRITE_INTERVAL_S, min(took / MAX_WRITE_TIME_SHARE, MAX_WRITE_INTERVAL_S))
+            await sleep_or_stop(self._clock, pause_s, stop)
 
     async def save(self) -> None:
         """Write the registry's copy to disk now. A failure is logged, and the copy stays marked as stale."""
