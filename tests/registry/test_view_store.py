@@ -29,7 +29,8 @@ async def test_a_slow_write_delays_the_next_one_by_a_minute_at_most(
 
     monkeypatch.setattr(store, "save", save_slowly)
     store.is_stale.set()
-    running = asyncio.create_task(store.run(stop))
-    await clock.advance(write_s + pause_s + 0.25)
-    running.cancel()
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(store.run(stop))
+        await clock.advance(write_s + pause_s + 0.25)
+        running.cancel()
     assert [at - begins[0] for at in begins] == [0, write_s + pause_s]
