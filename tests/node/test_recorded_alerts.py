@@ -57,6 +57,8 @@ DIFFERENCES: list[tuple[str, str, Iterable[int], tuple[str, ...]]] = [
     (HEADERS, "b", (593, *range(599, 608), 616, 653), ANY_MEMBER),
     ("names its host twice", "b", (648,), ("/data/srcip", "/predecoder/program_name")),
     (STARTER, "b", (24, *range(409, 418), 419, 420), ("/decoder", "/data/a")),  # its decoder, and no rule
+    (STARTER, "b", (162, 165, 168, *range(169, 203, 3)), ("/decoder", "/data/")),
+    (STARTER, "b", (396, 403, 404, 405, 533, 538, *range(539, 564, 2)), ("/decoder", "/data/")),
     (HEADERS, "b", (656, 1777), ("/rule/", "/previous_output", "/log_span_seconds")),  # they count such lines
     ("`log_span_seconds`", "b", (1047,), ("/log_span_seconds",)),
     ("`log_span_seconds`", "c", (1889,), ("/log_span_seconds",)),

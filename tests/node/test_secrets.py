@@ -29,6 +29,7 @@ NAMES = {
     "field": "name",
     "agent_id": "001",
     "group_id": "default",
+    "preset": "linux-server",
     "node_id": "m1",
     "component": "com",
     "configuration": "cluster",
