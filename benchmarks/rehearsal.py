@@ -15,9 +15,9 @@ from pathlib import Path
 
 from benchmarks.history_data import ADDRESS
 from garrison.analysis.compile import compile_program
-from garrison.analysis.state import DEFAULT_BYTES
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source
+from garrison.analysis.state import DEFAULT_BYTES
 from garrison.core.garbage import reduce_gc_frequency
 from garrison.history.reader import HistoryReader
 from garrison.history.rehearsal.job_process import HistoryJob
