@@ -21,7 +21,7 @@ HEAD = """# The starter ruleset
 
 Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Linux systems and common services, network devices, cloud audit logs, commands from auditd and laurel, Falco, osquery, Windows events, the agents' modules, and the cluster itself. The file formats are those of Wazuh 4.x, with [a few additions](writing-rules.md). You can use your own ruleset instead of this one, or both together, with the options in `<ruleset>`.
 
-## What it detects
+## Detection rates
 
 `make bench-detection` prints this table. The rules were written with these recordings in view, so expect less on others.
 
