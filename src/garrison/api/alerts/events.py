@@ -15,7 +15,7 @@ from typing import Any
 from garrison.access.past_rights import PastRights
 from garrison.api.alerts.filter import FROM_NOW, Filters, build_filter
 from garrison.api.alerts.scope import build_past_rights
-from garrison.api.alerts.views import add_node_name, build_cluster_search
+from garrison.api.alerts.views import build_cluster_search
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError
@@ -30,6 +30,7 @@ from garrison.history.search.match import (
     get_alert_time_ms,
     list_shown_agent_ids,
 )
+from garrison.history.search.merge import add_node_name
 from garrison.web.answers.alerts import (
     ALERTS,
 )

@@ -5,7 +5,7 @@ Every node searches its own history, and this node merges the responses.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing
 from typing import Annotated, Any, Literal
 
@@ -23,8 +23,6 @@ from garrison.history.search import export_client, merge
 from garrison.history.search.cluster_client import ClusterSearch, describe_down_node, list_retention_deletions
 from garrison.history.search.counting import count_top_values
 from garrison.history.search.coverage import Coverage
-from garrison.history.search.lines import parse_shown_alert
-from garrison.history.search.merge import MergedAlert
 from garrison.history.search.messages import (
     MAX_BUCKETS,
     MAX_HITS,
@@ -105,7 +103,7 @@ async def search_records(
         )
     search, alert_filter = await _begin_search(call, api, kind, period, filters)
     page, total = await search.fetch_page(alert_filter, offset, limit, sort)
-    items = [_build_alert_json(row) for row in page]
+    items = [row.to_record() for row in page]
     return RecordPage(
         items,
         total,
@@ -166,19 +164,6 @@ async def export_records(
 
     headers = (("Content-Disposition", f'attachment; filename="{kind}.{format}"'),)
     return ApiReply(200, b"", export_client.FORMATS[format], headers, stream=iter_chunks())
-
-
-def add_node_name(node: str, alert: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a copy of the alert with a `node` member that names the cluster node which produced it.
-
-    An existing `node` member is replaced.
-    """
-    return {"node": node, **{name: value for name, value in alert.items() if name != "node"}}
-
-
-def _build_alert_json(search_hit: MergedAlert) -> dict[str, Any]:
-    assert search_hit.hit.line is not None
-    return add_node_name(search_hit.node, parse_shown_alert(search_hit.hit.line) or {"id": search_hit.hit.id})
 
 
 async def build_histogram(

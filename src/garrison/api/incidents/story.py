@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from garrison.api.agents.items import MANAGER_ID, NEVER, AgentRow, build_manager_row
 from garrison.api.agents.views import get_agent_rbac_attributes
-from garrison.api.alerts.views import add_node_name, build_cluster_search
+from garrison.api.alerts.views import build_cluster_search
 from garrison.api.hosts.changes_reader import list_host_changes
 from garrison.api.http.routes import Call
 from garrison.api.incidents import conditions
@@ -39,6 +39,7 @@ from garrison.core.log import printable
 from garrison.core.rpc import Document
 from garrison.core.tasks import run_concurrently
 from garrison.history.search.lines import parse_shown_alert
+from garrison.history.search.merge import add_node_name
 from garrison.history.search.messages import AlertFilter
 from garrison.history.segments import Kind
 from garrison.hosts.queries.kinds import INVENTORY_READ, KINDS

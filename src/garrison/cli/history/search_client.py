@@ -34,7 +34,6 @@ from garrison.history.search.cluster_client import ClusterSearch
 from garrison.history.search.counting import count_top_values
 from garrison.history.search.coverage import Coverage
 from garrison.history.search.export_client import FORMATS, export_matches
-from garrison.history.search.lines import parse_shown_alert
 from garrison.history.search.messages import (
     MAX_LINES,
     AlertFilter,
@@ -186,10 +185,7 @@ async def _search_through_control_socket(
     if options.by:
         return await count_top_values(search, alert_filter, tuple(options.by.split(",")), options.limit)
     page, total = await search.fetch_page(alert_filter, 0, options.limit)
-    records = [
-        {**(parse_shown_alert(node_hit.hit.line or b"") or {"id": node_hit.hit.id}), "node": node_hit.node}
-        for node_hit in page
-    ]
+    records = [row.to_record() for row in page]
     hints = await search.build_search_result_hints(alert_filter, records=records)
     return RecordPage(
         records, total, nodes=search.outcomes, is_complete=not search.list_errors(), hints=hints

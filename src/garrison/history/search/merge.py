@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
+from garrison.history.search.lines import parse_shown_alert
 from garrison.history.search.messages import (
     MAX_ROWS,
     AgentCount,
@@ -29,6 +30,18 @@ class MergedAlert:
 
     node: str
     hit: Hit
+
+    def to_record(self) -> dict[str, Any]:
+        """Return the record as the API shows it; only its id and node if its line is damaged."""
+        return add_node_name(self.node, parse_shown_alert(self.hit.line or b"") or {"id": self.hit.id})
+
+
+def add_node_name(node: str, alert: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of the alert with a `node` member that names the cluster node which produced it.
+
+    An existing `node` member is replaced.
+    """
+    return {"node": node, **{name: value for name, value in alert.items() if name != "node"}}
 
 
 def merge_hits_into_page(replies: Mapping[str, FoundAlerts], offset: int, limit: int) -> list[MergedAlert]:
