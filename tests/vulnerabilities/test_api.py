@@ -47,6 +47,9 @@ async def play(lab: FindingLab) -> None:
             "host-1"
         }
         await node.call("GET", ROOT, {"agents_list": "002"}, token=token, status=403)
+        unknown = (await node.call("GET", f"{ROOT}/findings", {"agents_list": "003"}))["data"]
+        assert (unknown["affected_items"], unknown["hosts"]) == ([], 0)
+        assert unknown["not_judged"] == {"003": ["No inventory is known for that time."]}
         assert (await data(f"{ROOT}/decisions"))["affected_items"] == []
         body = {"cve": A, "kind": "false", "reason": "x"}
         for scope in ({}, {"group": "blue"}, {"agent": "002"}):

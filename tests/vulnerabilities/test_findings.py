@@ -87,6 +87,18 @@ def test_exploited_cves_are_listed_first_and_findings_are_counted_per_host_and_p
     )
 
 
+@pytest.mark.parametrize("query", [ListCves, ListFindings, ListExposedHosts, ListPackageUpdates])
+def test_each_list_names_the_hosts_that_were_not_judged(lab: FindingLab, query: Any) -> None:
+    exposures = lab.ask(ListExposedHosts).items
+    expected = {host.agent: host.not_judged for host in exposures if host.not_judged}
+    page = lab.ask(query, agents=[*(int(host.agent) for host in exposures), 99])
+    assert len(expected) == 2 and page.not_judged == expected | {
+        "099": ["No inventory is known for that time."]
+    }
+    for page in (lab.ask(query), lab.ask(query, agents=list(range(1, 22)))):
+        assert (page.hosts, page.hosts_not_judged, page.not_judged) == (4, 1, None)
+
+
 def test_findings_are_filtered_and_paged(lab: FindingLab) -> None:
     lab.host(5, deb("curl", "1-2"))
     assert [each for offset in range(7) for each in found(lab, offset=offset, limit=1)] == found(lab)

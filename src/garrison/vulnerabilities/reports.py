@@ -21,11 +21,16 @@ class ReportPage(Struct, Generic[T], frozen=True):
     """One page of a vulnerability report.
 
     `total` is the number of items on all pages, and `feed_built` is the build time of the feed that was used.
+    `hosts` counts the selected hosts with an inventory, and `hosts_not_judged` those of them whose release the feed does
+    not cover. `not_judged` has each host's reasons for missing findings, by agent id; it is None for many hosts.
     """
 
     items: list[T]
     total: int
     feed_built: datetime | None = None
+    hosts: int = 0
+    hosts_not_judged: int = 0
+    not_judged: dict[str, list[str]] | None = None
 
 
 class RatedCve(Struct, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ import threading
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -152,6 +153,23 @@ async def test_a_host_snapshot_returns_the_processes_ports_users_and_files_at_th
         api.store.db.execute("UPDATE progress SET kept_since = ?", (to_timestamp_us(day(4)),))
         assert await api.error(f"{HOSTS}/001", as_of=day(2)) == 1412
         assert not (await api.data(f"{HOSTS}/001/changes", from_=day(2)))["is_complete"]
+        assert found["files"]["is_complete"]
+        assert not (await api.data(f"{HOSTS}/001/moment", at=day(4)))["files"]["is_complete"]
+
+
+@played
+async def test_a_kind_without_a_report_is_a_gap_in_each_answer_about_a_host(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+
+        async def list_unreported(path: str, **query: Any) -> list[str]:
+            gaps = (await api.data(HOSTS + path, **query))["gaps"]
+            return [kind for gap in gaps if gap["reason"] == "no_data" for kind in gap["kinds"]]
+
+        assert {"hardware", "os", "packages"} & set(await list_unreported("/001")) == {"hardware"}
+        assert await list_unreported("/001/items", kind="packages") == []
+        assert await list_unreported("/001/items", kind="hardware") == ["hardware"]
+        assert await list_unreported("/001/moment") == []
+        assert await list_unreported("/004/moment") == ["processes", "ports", "users", "files"]
 
 
 @played

@@ -100,6 +100,15 @@ class HostHistory:
         )
         return [kind for kind, first in firsts if first is None or (as_of is not None and first > as_of)]
 
+    def list_gaps_at(self, state_kinds: Sequence[HostKind], as_of: int | None) -> list[HostGap]:
+        """Return the reasons why the host's state at `as_of` lacks rows, so that no empty list looks like a fact."""
+        lacking = self.list_unreported_state_kinds(state_kinds, as_of)
+        gaps = [self.describe_data_gap("no_data", lacking)] if lacking else []
+        return [
+            *gaps,
+            *self.iter_data_gaps([kind for kind in state_kinds if kind not in lacking], None, as_of),
+        ]
+
     def iter_data_gaps(
         self, state_kinds: Sequence[HostKind], start: int | None, end: int | None
     ) -> Iterator[HostGap]:

@@ -48,7 +48,6 @@ from garrison.api.http.parameters import (
 from garrison.api.http.routes import Call
 from garrison.api.http.typed_routes import TypedRoutes
 from garrison.api.ports import Api
-from garrison.core.rpc import Document
 from garrison.hosts.queries import kinds
 from garrison.hosts.queries.kinds import INVENTORY_READ, KINDS, SINCE, HostKind
 from garrison.hosts.queries.rows import SelectedRows, filter_by_search_term, require_time_within_retention
@@ -64,11 +63,11 @@ from garrison.web.answers.hosts import (
     HostDifferences,
     HostGap,
     HostMoment,
+    HostRows,
     HostSummary,
     HostValues,
     MomentList,
 )
-from garrison.web.answers.results import Listed
 
 RECENT_FILE_CHANGES_S = 3600
 """How many seconds before the requested time a host's activity report looks back for file changes."""
@@ -223,9 +222,12 @@ async def summarize_host(
     def read(hosts: HostReader) -> HostSummary:
         host, counts, items = _require_agent_including_removed(call, api, agent_id), {}, {}
         readable = _select_permitted_inventory_kinds(call, (), KINDS, host)
-        past = HostHistory(call, api, hosts, host, readable)
+        past, moment = (
+            HostHistory(call, api, hosts, host, readable),
+            parse_time_parameter(call, "as_of", as_of),
+        )
         for kind in readable:
-            state = past.resolve_agent_id_at_time(kind, parse_time_parameter(call, "as_of", as_of))
+            state = past.resolve_agent_id_at_time(kind, moment)
             rows = SelectedRows(
                 hosts, RowSelection(kind.with_fields(since=SINCE), [state.agent], state.as_of)
             )
@@ -240,6 +242,7 @@ async def summarize_host(
             hardware=next(iter(items["hardware"]), None),
             policies=items.get("policies", []),
             counts=counts,
+            gaps=past.list_gaps_at(readable, moment),
         )
 
     return await api.hosts.read(read)
@@ -252,18 +255,20 @@ async def list_host_rows(
     agent_id: _AgentId,
     wanted: _Rows,
     options: Annotated[ListOptions, (*build_list_parameters("q"), QUERY)],
-) -> Listed[Document]:
+) -> HostRows:
     """Return one page of the matching rows of one host."""
 
-    def read(hosts: HostReader) -> Listed[Document]:
+    def read(hosts: HostReader) -> HostRows:
         host, kind = _require_agent_including_removed(call, api, agent_id), KINDS[wanted.kind]
         call.rights.require_permission(kind.action, host.rbac_attributes())
-        state = HostHistory(call, api, hosts, host, [kind]).resolve_agent_id_at_time(
-            kind, parse_time_parameter(call, "as_of", wanted.as_of)
+        past, as_of = (
+            HostHistory(call, api, hosts, host, [kind]),
+            parse_time_parameter(call, "as_of", wanted.as_of),
         )
+        state = past.resolve_agent_id_at_time(kind, as_of)
         rows = _select_rows(call, hosts, wanted, options, [state.agent], state.as_of)
         page = fetch_row_page(rows, options, "policy_id,id" if kind.name == "checks" else kind.identity[0])
-        return Listed(page.items, page.total)
+        return HostRows(page.items, page.total, gaps=past.list_gaps_at([kind], as_of))
 
     return await api.hosts.read(read)
 
@@ -393,7 +398,7 @@ async def show_moment(
         active["users"].conditions.append("r.login_status > 0")
         pages = (fetch_row_page(SelectedRows(hosts, rows), options, "-since") for rows in active.values())
         processes, ports, users = (MomentList(page.items, page.total) for page in pages)
-        files, _ = _build_change_timeline(
+        files, is_complete = _build_change_timeline(
             hosts, past, watched, moment - RECENT_FILE_CHANGES_S * SECOND, as_of
         )
         return HostMoment(
@@ -403,7 +408,8 @@ async def show_moment(
             processes=processes,
             ports=ports,
             users=users,
-            files=MomentList(_paginate(files, options), len(files)),
+            files=MomentList(_paginate(files, options), len(files), is_complete),
+            gaps=past.list_gaps_at([*(KINDS[name] for name in states), *watched], as_of),
         )
 
     return await api.hosts.read(read)

@@ -92,8 +92,8 @@ TOOLS = (
         "get_host",
         "/x/v1/hosts/{agent_id}",
         "Get the summary of one host by the id of its agent, such as 001: its system, hardware and inventory. "
-        "Alerts and incidents name that id. os and hardware are null if the host has not reported them. A count of 0 "
-        "can mean that its kind was never reported. A kind that you may not read is absent from counts, and then "
+        "Alerts and incidents name that id. gaps names the kinds that the host has not reported, or not in full; "
+        "their counts prove nothing. A kind that you may not read is absent from counts, and then "
         "policies may be empty too.",
     ),
     Tool(
@@ -101,8 +101,9 @@ TOOLS = (
         "/x/v1/vulnerabilities/findings",
         "List vulnerable packages with their CVEs. agents_list names hosts by the ids of their agents, and "
         "failed_items has those of them that are unknown or forbidden. If feed_built is null, there is no feed, so "
-        "nothing is known. Hosts without an inventory, and releases or packages that the feed does not cover, have no "
-        "findings and no mark, so an empty list does not prove that a host is safe.",
+        "nothing is known. not_judged says for each host why findings may be missing. If it is null, hosts counts the "
+        "hosts with an inventory, and hosts_not_judged those that the feed does not cover; name up to 20 hosts before "
+        "you call them safe.",
         {"limit": 20},
     ),
     Tool(

@@ -50,7 +50,7 @@ from garrison.vulnerabilities.rpc import (
     ShowFeed,
     ShowFindingTrend,
 )
-from garrison.web.answers.results import Listed
+from garrison.web.answers.vulnerabilities import VulnerabilityPage
 
 T = TypeVar("T")
 
@@ -117,12 +117,6 @@ class _SortedPage(_Page, frozen=True):
     """The parameters that select one page of CVEs."""
 
     sort: Literal["risk", "hosts"] = "risk"
-
-
-class VulnerabilityPage(Listed[T], frozen=True, kw_only=True):
-    """A page of a report. `feed_built` is the build time of its feed; without a feed it is null, and nothing is known."""
-
-    feed_built: datetime | None
 
 
 class NamedFinding(HostFinding, frozen=True, kw_only=True):
@@ -223,7 +217,13 @@ async def _fetch_page(
     )
     page = await call_local_node(api, query_type(finding_filter))
     return VulnerabilityPage(
-        list(map(describe, page.items)), page.total, failures.describe(), feed_built=page.feed_built
+        list(map(describe, page.items)),
+        page.total,
+        failures.describe(),
+        feed_built=page.feed_built,
+        hosts=page.hosts,
+        hosts_not_judged=page.hosts_not_judged,
+        not_judged=page.not_judged,
     )
 
 

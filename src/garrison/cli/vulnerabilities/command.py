@@ -33,6 +33,7 @@ from garrison.vulnerabilities.reports import (
 )
 from garrison.vulnerabilities.rpc import MAX_ITEMS
 from garrison.web.answers.results import Listed
+from garrison.web.answers.vulnerabilities import VulnerabilityPage
 
 API_ROOT = "/x/v1/vulnerabilities"
 _COLUMNS = {
@@ -275,13 +276,22 @@ def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.
         "group": options.group, "cve": options.cve, "package": options.package, "severity": options.severity,
         "exploited": options.exploited, "fixable": options.fixable, "state": options.state, "limit": options.limit,
     }  # fmt: skip
-    page = target.call_api("GET", API_ROOT + path, {**query, **filters}, response_type=Listed[Document])
+    page = target.call_api(
+        "GET", API_ROOT + path, {**query, **filters}, response_type=VulnerabilityPage[Document]
+    )
     _print_results_as_table_or_json(path, page.affected_items, options)
     if page.total_affected_items > len(page.affected_items):
         print(f"{len(page.affected_items)} of {page.total_affected_items}; see --limit", file=sys.stderr)
+    # The rows of `hosts` have their own reasons, and those of one host are printed already.
+    lacks_hosts = page.hosts_not_judged > 0 and not options.host and options.action != "hosts"
+    if lacks_hosts:
+        print(
+            f"The feed does not cover {page.hosts_not_judged} of {page.hosts} hosts: see garrison vulnerabilities hosts",
+            file=sys.stderr,
+        )
     for failure in page.failed_items:
         print(f"WARNING: {printable(failure.error.message, None)}", file=sys.stderr)
-    return not page.failed_items
+    return not (page.failed_items or lacks_hosts)
 
 
 def _submit_triage_decision(target: CommandTarget, agent_id: str | None, options: argparse.Namespace) -> None:

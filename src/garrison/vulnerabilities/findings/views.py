@@ -29,6 +29,9 @@ MAX_NO_VERDICT_REASONS = 20
 If there are more, the last entry gives their number.
 """
 
+MAX_EXPLAINED_HOSTS = 20
+"""A page lists the reasons of each selected host, unless more hosts than these are selected."""
+
 _COUNTERS = ("untriaged", "fixable", "low", "medium", "findings", "high", "critical", "exploited")
 _WIDTH = 40
 
@@ -82,6 +85,23 @@ class FleetReports:
     def _paginate(self, items: list[T]) -> list[T]:
         return items[self._filter.offset :][: self._filter.limit]
 
+    def _count_uncovered_hosts(self, agents: Iterable[int]) -> int:
+        covers = self._scan.evaluator.feed.has_release
+        return sum(not covers(self._index.hosts[agent].platform.release) for agent in agents)
+
+    def _build_page(self, items: list[T], total: int) -> ReportPage[T]:
+        """Return a page that names what was not judged, so that an empty one does not look like clean hosts."""
+        agents, not_judged = self._filter.agents, None
+        chosen = self._index.filter_indexed_agents(agents)
+        if agents is not None and len(agents) <= MAX_EXPLAINED_HOSTS:
+            reasons = {
+                format_agent_id(agent): self._list_no_verdict_reasons(agent) for agent in sorted(agents)
+            }
+            not_judged = {agent: sentences for agent, sentences in reasons.items() if sentences}
+        return ReportPage(
+            items, total, self._built, len(chosen), self._count_uncovered_hosts(chosen), not_judged
+        )
+
     def list_cves(self) -> ReportPage[reports.FleetCve]:
         """Return a page of the CVEs that affect the fleet.
 
@@ -116,7 +136,7 @@ class FleetReports:
             )
             for worst, hosts, flaws in self._paginate(rows)
         ]
-        return ReportPage(items, len(rows), self._built)
+        return self._build_page(items, len(rows))
 
     def list_findings(self) -> ReportPage[reports.HostFinding]:
         """Return a page of the findings, sorted by risk, package and agent."""
@@ -142,7 +162,7 @@ class FleetReports:
                 items += [
                     get_host_findings(agent).build_finding(package, flaw.details.cve) for agent in agents
                 ]
-        return ReportPage(items, total, self._built)
+        return self._build_page(items, total)
 
     def _count_findings_by_host_set(self) -> Counter[int]:
         """Group the matching findings by the bitset of hosts that have them, and return each group's counts.
@@ -174,9 +194,11 @@ class FleetReports:
             )
             for agent in self._paginate(sorted(counts, key=counts.__getitem__, reverse=True))
         ]
-        return ReportPage(items, len(counts), self._built)
+        return self._build_page(items, len(counts))
 
     def _list_no_verdict_reasons(self, agent: int) -> list[str]:
+        if agent not in self._index.hosts:
+            return ["No inventory is known for that time."]
         host, hosts, as_of = self._index.hosts[agent], self._scan.hosts, self._index.as_of
         parts, single = self._coverage.describe_gaps(agent, host.platform, as_of)
         broad = [
@@ -200,13 +222,13 @@ class FleetReports:
 
     def summarize(self) -> reports.FleetExposure:
         """Return the total numbers of findings, CVEs and hosts for the filter."""
-        counts, covers = self._count_findings_by_host_set(), self._scan.evaluator.feed.has_release
+        counts = self._count_findings_by_host_set()
         chosen = self._index.filter_indexed_agents(self._filter.agents)
         return reports.FleetExposure(
             **unpack_finding_counts(sum(hosts.bit_count() * number for hosts, number in counts.items())),
             hosts=len(chosen),
             hosts_affected=reduce(or_, counts, 0).bit_count(),
-            hosts_not_judged=sum(not covers(self._index.hosts[agent].platform.release) for agent in chosen),
+            hosts_not_judged=self._count_uncovered_hosts(chosen),
             cves=len({shared_flaw.flaw.details.cve for shared_flaw in self._matching_vulnerabilities()}),
             decided=_count_findings(self._vulnerabilities_with_decision()),
             feed_built=self._built,
@@ -255,7 +277,7 @@ class FleetReports:
                 shared_flaw.version,
             )
         )
-        return ReportPage(self._paginate(items), len(items), self._built)
+        return self._build_page(self._paginate(items), len(items))
 
     def compute_host_digests(self) -> dict[str, str]:
         """Return, by agent id, a digest of the findings and decisions of each host that has findings."""

@@ -20,6 +20,22 @@ HOSTS = "/x/v1/hosts"
 HostGapReason = Literal["no_data", "starts_later", "synchronizing"]
 
 
+class HostGap(Struct, frozen=True, omit_defaults=True):
+    """A reason why a host's data of these `kinds` is incomplete. With `starts_later`, `since` is its first report."""
+
+    agent_id: str
+    agent_name: str
+    reason: HostGapReason
+    kinds: Sequence[str]
+    since: str = ""
+
+
+class HostRows(Listed[Document], frozen=True, kw_only=True):
+    """A page of one host's rows of one kind."""
+
+    gaps: Sequence[HostGap] = ()
+
+
 class FleetRows(Listed[Document], frozen=True, kw_only=True):
     """A page of rows, each with its `agent_id` and `agent_name`. `total_hosts` counts the hosts that match."""
 
@@ -51,7 +67,7 @@ class HostValues(Listed[HostValue], frozen=True, kw_only=True):
 class HostSummary(Struct, frozen=True, kw_only=True):
     """The system, the hardware and the assessments of a host. `os` and `hardware` are null if it has not reported them.
 
-    `counts` has the number of rows for each kind that the caller may read. It is also 0 for a kind without a report.
+    `counts` has the number of rows for each kind that the caller may read. `gaps` names the kinds without a report.
     """
 
     agent_id: str
@@ -60,6 +76,7 @@ class HostSummary(Struct, frozen=True, kw_only=True):
     hardware: Document | None
     policies: Sequence[Document]
     counts: dict[str, int]
+    gaps: Sequence[HostGap] = ()
 
 
 class HostChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -72,16 +89,6 @@ class HostChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
     fields: Sequence[str]
     before: Document | None
     after: Document | None
-
-
-class HostGap(Struct, frozen=True, omit_defaults=True):
-    """A reason why a host's data of these `kinds` is incomplete. With `starts_later`, `since` is its first report."""
-
-    agent_id: str
-    agent_name: str
-    reason: HostGapReason
-    kinds: Sequence[str]
-    since: str = ""
 
 
 class HostDifferences(Listed[HostChange], frozen=True, kw_only=True):
@@ -97,10 +104,11 @@ class HostChanges(HostDifferences, frozen=True, kw_only=True):
 
 
 class MomentList(Struct, Generic[T], frozen=True):
-    """The newest items, and the number of all."""
+    """The newest items, and the number of all. That number is too low unless `is_complete`."""
 
     items: Sequence[T]
     total: int
+    is_complete: bool = True
 
 
 class HostMoment(Struct, frozen=True, kw_only=True):
@@ -113,3 +121,4 @@ class HostMoment(Struct, frozen=True, kw_only=True):
     ports: MomentList[Document]
     users: MomentList[Document]
     files: MomentList[HostChange]
+    gaps: Sequence[HostGap] = ()

@@ -17,9 +17,7 @@ from garrison.console.pages.agent import fetch_agent_from_url_id
 from garrison.console.pages.hosts.kinds import KINDS
 from garrison.console.ports import ApiFault
 from garrison.console.visit import PageData, Visit
-from garrison.core.rpc import Document
-from garrison.web.answers.hosts import HOSTS, HostChanges, HostDifferences, HostMoment, HostSummary
-from garrison.web.answers.results import Listed
+from garrison.web.answers.hosts import HOSTS, HostChanges, HostDifferences, HostMoment, HostRows, HostSummary
 
 ROWS, RECENT_CHANGES = 50, 8
 MAX_RESULT_WINDOW = 100_000
@@ -106,7 +104,7 @@ async def show_host_inventory_tab(tab: str, visit: Visit) -> Page:
     ]
     response = await _fetch_host_data(
         visit,
-        Listed[Document],
+        HostRows,
         "/items",
         kind=kind,
         as_of=query["as_of"],
