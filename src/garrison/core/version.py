@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-GARRISON = "0.4.0"
+GARRISON = "0.5.0"
 """Version of this product. pyproject.toml repeats it, and a test compares both."""
 
 OLDEST_RELEASE = "0.4.0"
