@@ -76,6 +76,18 @@ async def play(nodes: Cluster, agent: Agent) -> None:
     assert alerts(nodes) == [(A, 3), (A, 12), (B, 10), (C, 5), (D, 5)]
 
 
+async def report_uncovered_system(nodes: Cluster, agent: Agent) -> None:
+    stock = await StockAgent(agent).connect(nodes.agent_port, nodes["m1"].address)
+    await stock.hello()
+    stock.send(
+        row_event(OSINFO, **DEBIAN | {"os_platform": "arch"}), row_event(PACKAGES, **deb("curl", "1-1"))
+    )
+    await asyncio.to_thread(
+        nodes.wait, lambda: "does not cover 1 of 2 hosts" in printed(nodes, "m1", "vulnerabilities list")
+    )
+    stock.close()
+
+
 @pytest.mark.engine
 @pytest.mark.long
 def test_a_real_cluster_imports_a_feed_lists_vulnerabilities_and_records_a_vex_decision(
@@ -88,7 +100,7 @@ def test_a_real_cluster_imports_a_feed_lists_vulnerabilities_and_records_a_vex_d
         nodes.promote("m1")
         first = make_feed(tmp_path / "first", at=day(-1000))
         assert "now has" in printed(nodes, "m2", f"feeds import {first}")
-        (agent,) = enroll(nodes, 1)
+        agent, other = enroll(nodes, 2)
         asyncio.run(play(nodes, agent))
         nodes.wait(lambda: len(VulnerabilityFolder(nodes["m1"].home).list_feed_copies()) == 2)
         nodes.wait(lambda: len(list_part_paths(nodes["m1"].home, FEED)) == 1)
@@ -111,3 +123,4 @@ def test_a_real_cluster_imports_a_feed_lists_vulnerabilities_and_records_a_vex_d
         assert journal.count("feed imported") == 2 and f"agent:{agent.id}: false: checked" in journal
         printed(nodes, "m1", f"backup {tmp_path}/backup")
         assert {FEED, DECISIONS} <= read_archive(tmp_path / "backup").parts.keys()
+        asyncio.run(report_uncovered_system(nodes, other))

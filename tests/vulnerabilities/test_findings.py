@@ -91,12 +91,12 @@ def test_exploited_cves_are_listed_first_and_findings_are_counted_per_host_and_p
 def test_each_list_names_the_hosts_that_were_not_judged(lab: FindingLab, query: Any) -> None:
     exposures = lab.ask(ListExposedHosts).items
     expected = {host.agent: host.not_judged for host in exposures if host.not_judged}
-    page = lab.ask(query, agents=[*(int(host.agent) for host in exposures), 99])
+    page = lab.ask(query, agents=[*(int(host.agent) for host in exposures), 99], with_gaps=True)
     assert len(expected) == 2 and page.not_judged == expected | {
         "099": ["No inventory is known for that time."]
     }
-    for page in (lab.ask(query), lab.ask(query, agents=list(range(1, 22)))):
-        assert (page.hosts, page.hosts_not_judged, page.not_judged) == (4, 1, None)
+    fleet = lab.ask(query)
+    assert (fleet.hosts, fleet.hosts_not_judged, fleet.not_judged) == (4, 1, None)
 
 
 def test_findings_are_filtered_and_paged(lab: FindingLab) -> None:

@@ -22,7 +22,7 @@ class ReportPage(Struct, Generic[T], frozen=True):
 
     `total` is the number of items on all pages, and `feed_built` is the build time of the feed that was used.
     `hosts` counts the selected hosts with an inventory, and `hosts_not_judged` those of them whose release the feed does
-    not cover. `not_judged` has each host's reasons for missing findings, by agent id; it is None for many hosts.
+    not cover. `not_judged` has each host's reasons for missing findings, by agent id; it is None without `with_gaps`.
     """
 
     items: list[T]

@@ -117,7 +117,8 @@ class FindingFilter(Struct, frozen=True, kw_only=True):
     """The filter, sort order and page of a query about findings.
 
     If `agents` is None, all agents are included. `knowledge` selects the feed: `today` uses the current feed, and
-    `then` uses the feed that the node had at `as_of`.
+    `then` uses the feed that the node had at `as_of`. `with_gaps` fills `not_judged` of a page, which reads all
+    packages of each of the `agents`.
     """
 
     agents: Sequence[Count] | None = None
@@ -130,6 +131,7 @@ class FindingFilter(Struct, frozen=True, kw_only=True):
     severity: Sequence[str] = ()
     exploited: bool = False
     fixable: bool = False
+    with_gaps: bool = False
     sort: Literal["risk", "hosts"] = "risk"
     offset: Count = 0
     limit: Annotated[int, Meta(ge=1, le=MAX_ITEMS)] = MAX_ITEMS

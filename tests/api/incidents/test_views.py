@@ -98,6 +98,8 @@ async def test_the_story_has_alerts_logins_and_changes_of_all_hosts_in_order(tmp
             "processes missing",
             "vulnerabilities missing host2",
         }
+        api.node.cluster.answers["vulnerability_hosts"] |= {"hosts_not_judged": 1}
+        assert "vulnerabilities missing" in list_gaps(await api.data(f"{ROOT}/7/story"))
 
 
 @played

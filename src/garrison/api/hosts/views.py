@@ -222,10 +222,8 @@ async def summarize_host(
     def read(hosts: HostReader) -> HostSummary:
         host, counts, items = _require_agent_including_removed(call, api, agent_id), {}, {}
         readable = _select_permitted_inventory_kinds(call, (), KINDS, host)
-        past, moment = (
-            HostHistory(call, api, hosts, host, readable),
-            parse_time_parameter(call, "as_of", as_of),
-        )
+        past = HostHistory(call, api, hosts, host, readable)
+        moment = parse_time_parameter(call, "as_of", as_of)
         for kind in readable:
             state = past.resolve_agent_id_at_time(kind, moment)
             rows = SelectedRows(
@@ -261,10 +259,8 @@ async def list_host_rows(
     def read(hosts: HostReader) -> HostRows:
         host, kind = _require_agent_including_removed(call, api, agent_id), KINDS[wanted.kind]
         call.rights.require_permission(kind.action, host.rbac_attributes())
-        past, as_of = (
-            HostHistory(call, api, hosts, host, [kind]),
-            parse_time_parameter(call, "as_of", wanted.as_of),
-        )
+        past = HostHistory(call, api, hosts, host, [kind])
+        as_of = parse_time_parameter(call, "as_of", wanted.as_of)
         state = past.resolve_agent_id_at_time(kind, as_of)
         rows = _select_rows(call, hosts, wanted, options, [state.agent], state.as_of)
         page = fetch_row_page(rows, options, "policy_id,id" if kind.name == "checks" else kind.identity[0])

@@ -381,6 +381,8 @@ class StoryReader:
         judged_hosts = [hosts.get(agent_id_to_number(exposure.agent)) for exposure in judged.items]
         if unjudged := [host for host in permitted if host not in judged_hosts]:
             self._add_gap("vulnerabilities", "missing", "There is no feed, or no inventory.", unjudged)
+        if judged.hosts_not_judged:
+            self._add_gap("vulnerabilities", "missing", "The feed does not cover the system of every host.")
         if not any(exposure.exploited for exposure in judged.items):
             return
         wanted = FindingFilter(agents=list(hosts), exploited=True, limit=MAX_VULNERABILITIES)

@@ -64,6 +64,8 @@ public data.
 
 CVE_ID = formats.make_value_format("cve", CVE.pattern, 21)
 WORDS = formats.make_value_format("text", r"[^\x00]+", 255)
+MAX_EXPLAINED_HOSTS = 20
+"""A page for more hosts than these has no `not_judged`."""
 WITHHELD = "Decided for several hosts."
 RETURNED = build_list_response_messages("vulnerabilities", "were returned")
 
@@ -215,7 +217,8 @@ async def _fetch_page(
     finding_filter = await api.thread_pool(
         lambda: _build_finding_filter_for_fleet(call, api, hosts, wanted, failures)
     )
-    page = await call_local_node(api, query_type(finding_filter))
+    with_gaps = finding_filter.agents is not None and len(finding_filter.agents) <= MAX_EXPLAINED_HOSTS
+    page = await call_local_node(api, query_type(replace(finding_filter, with_gaps=with_gaps)))
     return VulnerabilityPage(
         list(map(describe, page.items)),
         page.total,

@@ -283,15 +283,14 @@ def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.
     if page.total_affected_items > len(page.affected_items):
         print(f"{len(page.affected_items)} of {page.total_affected_items}; see --limit", file=sys.stderr)
     # The rows of `hosts` have their own reasons, and those of one host are printed already.
-    lacks_hosts = page.hosts_not_judged > 0 and not options.host and options.action != "hosts"
-    if lacks_hosts:
+    if page.hosts_not_judged and not options.host and options.action != "hosts":
         print(
             f"The feed does not cover {page.hosts_not_judged} of {page.hosts} hosts: see garrison vulnerabilities hosts",
             file=sys.stderr,
         )
     for failure in page.failed_items:
         print(f"WARNING: {printable(failure.error.message, None)}", file=sys.stderr)
-    return not (page.failed_items or lacks_hosts)
+    return not page.failed_items
 
 
 def _submit_triage_decision(target: CommandTarget, agent_id: str | None, options: argparse.Namespace) -> None:

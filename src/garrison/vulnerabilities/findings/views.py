@@ -29,9 +29,6 @@ MAX_NO_VERDICT_REASONS = 20
 If there are more, the last entry gives their number.
 """
 
-MAX_EXPLAINED_HOSTS = 20
-"""A page lists the reasons of each selected host, unless more hosts than these are selected."""
-
 _COUNTERS = ("untriaged", "fixable", "low", "medium", "findings", "high", "critical", "exploited")
 _WIDTH = 40
 
@@ -93,7 +90,7 @@ class FleetReports:
         """Return a page that names what was not judged, so that an empty one does not look like clean hosts."""
         agents, not_judged = self._filter.agents, None
         chosen = self._index.filter_indexed_agents(agents)
-        if agents is not None and len(agents) <= MAX_EXPLAINED_HOSTS:
+        if agents is not None and self._filter.with_gaps:
             reasons = {
                 format_agent_id(agent): self._list_no_verdict_reasons(agent) for agent in sorted(agents)
             }
