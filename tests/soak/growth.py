@@ -6,7 +6,7 @@ the floors of all processes of one name are added. The growth is the median slop
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import combinations
@@ -24,7 +24,7 @@ REQUIRED = {
     ("nats-server", "Go"),
     ("garrison agent", "Python"),
 }
-SHOWN_HOLDERS = 12
+SHOWN_HOLDERS = 20
 
 Process = tuple[str, int]
 """A name and a process id."""
@@ -91,7 +91,7 @@ def judge_phase(rounds: Sequence[Round], is_flood: bool) -> tuple[str, list[str]
         *(f"{one.events / 1e6:.2f}" if is_flood else f"{one.at / 60:.0f}" for one in rounds),
     ]
     return (
-        f"{as_text(rows, [*head, 'growth', 'verdict'])}\n\n{_compare_holders(rounds[0], rounds[-1])}",
+        f"{as_text(rows, [*head, 'growth', 'verdict'])}\n\n{_compare_holders(rounds, lasting, head[2:])}",
         failures,
     )
 
@@ -101,10 +101,17 @@ def _find_slope(positions: Sequence[float], values: Sequence[int]) -> float:
     return median((later - earlier) / (end - start) for (start, earlier), (end, later) in pairs)
 
 
-def _compare_holders(first: Round, last: Round) -> str:
-    gains: Counter[tuple[str, str]] = Counter()
-    for process in first.holders.keys() & last.holders.keys():
-        gains.update({(process[0], holder): size for holder, size in last.holders[process].items()})
-        gains.subtract({(process[0], holder): size for holder, size in first.holders[process].items()})
-    rows = [[name, holder, f"{gain / 1e3:+.0f}"] for (name, holder), gain in gains.most_common(SHOWN_HOLDERS)]
-    return as_text(rows, ["processes", "the holders that gained most", "kB"])
+def _compare_holders(rounds: Sequence[Round], lasting: Sequence[Process], head: Sequence[str]) -> str:
+    """Return the holders with the steepest slopes. Two rounds alone would name each table that fills and empties."""
+    sizes: defaultdict[tuple[str, str], list[int]] = defaultdict(lambda: [0] * len(rounds))
+    for process in lasting:
+        if all(process in one.holders for one in rounds):
+            for number, one in enumerate(rounds):
+                for holder, size in one.holders[process].items():
+                    sizes[process[0], holder][number] += size
+    slopes = Counter({key: round(_find_slope(range(len(rounds)), levels)) for key, levels in sizes.items()})
+    rows = [
+        [*key, *(f"{size / 1e6:.2f}" for size in sizes[key]), f"{slope / 1e3:+.0f}"]
+        for key, slope in slopes.most_common(SHOWN_HOLDERS)
+    ]
+    return as_text(rows, ["processes", "MB of the holders that gained most", *head, "kB in a round"])

@@ -82,10 +82,9 @@ class LeakRun(SoakRun):
         self._began, rounds = time.time(), []
         for number in range(1, FLOOD_ROUNDS + 1):
             self._flood.goal = events * number // FLOOD_ROUNDS
-            is_compared = number in (WARM_UP_ROUNDS + 1, FLOOD_ROUNDS)
-            rounds.append(self._play_round(number < WARM_UP_ROUNDS, is_compared))
+            rounds.append(self._play_round(number < WARM_UP_ROUNDS, number > WARM_UP_ROUNDS))
         self._judge_phase("The flood, by millions of events", rounds[WARM_UP_ROUNDS:], is_flood=True)
-        rounds = [self._play_round(True, number in (0, REST_ROUNDS - 1)) for number in range(REST_ROUNDS)]
+        rounds = [self._play_round(True, True) for _ in range(REST_ROUNDS)]
         self._judge_phase("The rest, by minutes", rounds, is_flood=False)
         print(self._judge_services())
         self.failures += self._load.failures

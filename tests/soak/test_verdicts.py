@@ -90,3 +90,14 @@ def test_a_heap_grows_if_its_floors_rise_steadily(
 def test_processes_that_restart_or_do_not_answer_fail_a_leak_run() -> None:
     rounds = [Round(number, number, {("garrison node", number): {"Python": 1}}) for number in range(3)]
     assert "no garrison node reported its Python heap in all rounds" in judge_phase(rounds, True)[1]
+
+
+def test_the_holders_are_ranked_by_their_slope_and_not_by_the_last_round() -> None:
+    node = ("garrison node", 1)
+    rounds = [
+        Round(number, number, {node: {"Python": 1}}, {node: {"cache": size, "leak": 100_000 * number}})
+        for number, size in enumerate([0, 5_000_000, 0, 0, 0, 0, 0, 0, 9_000_000])
+    ]
+    tables, _ = judge_phase(rounds, is_flood=True)
+    rows = [[cell.strip() for cell in line.split("|")] for line in tables.splitlines()[-2:]]
+    assert [(row[2], row[-2]) for row in rows] == [("leak", "+100"), ("cache", "+0")]

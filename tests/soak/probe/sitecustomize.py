@@ -13,15 +13,18 @@ import os
 import re
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import threading
 from collections import Counter, deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from pathlib import Path
 from types import FunctionType, ModuleType
 
 _UNITS = {"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
+_ARENA_BYTES, _ARENA_STATE_BYTES, _ARENA_HEADER_BYTES = 64 << 20, 2200, 48
 _OUTPUT = ctypes.CFUNCTYPE(None, ctypes.c_char_p, ctypes.c_void_p)
 
 
@@ -37,11 +40,9 @@ class _MallocInfo(ctypes.Structure):
 def read_totals() -> dict[str, int]:
     """Return the bytes in use of each allocator, after a full collection of garbage."""
     gc.collect()
-    libc = ctypes.PyDLL(None)
-    libc.mallinfo2.restype = _MallocInfo
-    info = libc.mallinfo2()
+    info = _read_malloc_info()
     totals = {
-        "Python": _read_small_objects(libc) + info.uordblks + info.hblkhd,
+        "Python": _read_small_objects().total() + info.uordblks + info.hblkhd,
         "free in glibc": info.fordblks,
     }
     if core_bytes := _read_mimalloc().get("core"):
@@ -51,13 +52,52 @@ def read_totals() -> dict[str, int]:
     return totals
 
 
-def _read_small_objects(libc: ctypes.PyDLL) -> int:
-    text = ctypes.create_string_buffer(1 << 14)
+def _read_malloc_info() -> _MallocInfo:
+    libc = ctypes.PyDLL(None)
+    libc.mallinfo2.restype = _MallocInfo
+    info: _MallocInfo = libc.mallinfo2()
+    return info
+
+
+def _read_small_objects() -> Counter[str]:
+    """Return the bytes in use of each size of blocks in Python's own allocator."""
+    libc, text = ctypes.PyDLL(None), ctypes.create_string_buffer(1 << 14)
     libc.fmemopen.restype = ctypes.c_void_p
     file = ctypes.c_void_p(libc.fmemopen(text, len(text), b"w"))
     libc._PyObject_DebugMallocStats(file)
     libc.fclose(file)
-    return int(re.findall(rb"bytes in allocated blocks += +([\d,]+)", text.value)[0].replace(b",", b""))
+    rows = re.findall(r"^ *\d+ +(\d+) +\d+ +(\d+) +\d+$", text.value.decode(), re.MULTILINE)
+    return Counter({f"blocks of {size} bytes in Python": int(size) * int(count) for size, count in rows})
+
+
+def _read_glibc() -> Counter[str]:
+    """Return the bytes in use of each size of blocks in glibc. No object leads to those of a C library."""
+    sizes = Counter({"large blocks in glibc": _read_malloc_info().hblkhd})
+    for heap in list(_copy_glibc_heaps()):
+        place = 0
+        while (size := struct.unpack_from("8xQ", heap, place)[0] & ~7) and place + size + 16 <= len(heap):
+            place += size
+            if heap[place + 8] & 1:  # the next block says whether this one is in use
+                shown = size if size <= 8192 else f"up to {1 << (size - 1).bit_length()}"
+                sizes[f"blocks of {shown} bytes in glibc"] += size
+    return sizes
+
+
+def _copy_glibc_heaps() -> Iterator[bytes]:
+    """Yield each heap from its first block on. Source: `heap_info` and `malloc_state` of glibc 2.36."""
+    maps = Path("/proc/self/maps").read_text()
+    main = [
+        int(end, 16) for span in re.findall(r"^(\w+)-(\w+) .*\[heap]$", maps, re.MULTILINE) for end in span
+    ]
+    yield ctypes.string_at(main[0], main[-1] - main[0])
+    for span in re.findall(r"^(\w+)-(\w+) rw-p \w+ 00:00 0 *$", maps, re.MULTILINE):
+        start, end = (int(address, 16) for address in span)
+        if start % _ARENA_BYTES == 0:
+            arena, _, size, mapped = struct.unpack("4Q", ctypes.string_at(start, 32))
+            if arena % _ARENA_BYTES == _ARENA_HEADER_BYTES and size <= mapped <= end - start:
+                is_first = arena == start + _ARENA_HEADER_BYTES
+                first = -(-(_ARENA_HEADER_BYTES + is_first * _ARENA_STATE_BYTES) // 16) * 16
+                yield ctypes.string_at(start + first, size - first)
 
 
 def _read_mimalloc() -> dict[str, int]:
@@ -88,11 +128,14 @@ def _find_mimalloc_printer(library: str) -> Callable[[object], None]:
 
 
 def count_holders() -> Counter[str]:
-    """Return the bytes of all objects by their holder: the nearest attribute of a class or module that leads to them."""
+    """Return the bytes of all objects by their holder: the nearest attribute of a class or module that leads to them.
+
+    The result also has the blocks of each allocator by their size, so an object counts twice.
+    """
+    sizes = _read_small_objects() + _read_glibc() + Counter(_read_mimalloc())
+    del sizes["core"]
     gc.unfreeze()
     roots = gc.get_objects()
-    sizes = Counter(_read_mimalloc())
-    del sizes["core"]
     seen = {id(roots), id(sizes)}
     queue: deque[tuple[object, str]] = deque()
     named = (root for root in roots if type(root) is ModuleType or _is_ours(root))
