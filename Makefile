@@ -20,7 +20,7 @@ CORE_SOURCES := $(shell find native/src -name '*.rs') $(wildcard native/*.*)
 # dpkg orders builds of the same version by this number.
 REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
-.PHONY: rpm-tools wheels debs rpms repositories packages checksums test-packages soak leaks
+.PHONY: deb-tools rpm-tools wheels debs rpms repositories packages checksums test-packages soak leaks
 .PHONY: chart test-kubernetes
 .PHONY: docs reference pictures
 .PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos equivalence losses check format deps lock clean bench-analysis bench-detection bench-memory bench-sharing bench-shippers bench-sigma bench-indicators bench-history bench-release fuzz
@@ -156,7 +156,7 @@ wheels: .venv/.installed
 
 debs: $(RELEASES:%=debs-%)
 
-debs-%: wheels
+debs-%: deb-tools wheels
 	@scripts/packages/build debian$* dist/garrison-*.tar.gz dist/debian$* \
 	  --revision $(REVISION) $(if $(QUICK),--quick)
 
@@ -165,7 +165,10 @@ rpms: debs-12
 	@scripts/packages/build el dist/garrison-*.tar.gz dist/el --core dist/debian12/garrison_core-*.whl \
 	  --revision $(REVISION) $(if $(QUICK),--quick)
 
-# This fails in the first second, and not after the Debian packages.
+# These two fail in the first second, and not after the first builds.
+deb-tools:
+	@for tool in debootstrap go; do command -v $$tool >/dev/null || { echo "$$tool is missing: see docs/install.md" >&2; exit 1; }; done
+
 rpm-tools:
 	@command -v micromamba >/dev/null || { echo "micromamba is missing: see docs/install.md. make debs builds only the Debian packages." >&2; exit 1; }
 
