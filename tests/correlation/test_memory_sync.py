@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -12,6 +13,7 @@ import pytest
 
 from garrison.coordination.dispatcher import call_node
 from garrison.coordination.gateway import rights
+from garrison.coordination.presence import ENTRY_TTL_S
 from garrison.core.errors import StoreError
 from garrison.correlation.memory_sync import ClaimMemory, ReadMemory, build_copy_request
 from garrison.correlation.store import Head, Row
@@ -19,6 +21,9 @@ from tests.equivalence.cluster import NODES, Cluster, Node
 from tests.equivalence.scenario import Line, compile_rules
 
 BRUTE_FORCE, SPRAY = 100110, 100112
+BACKUPS = ("n1b", "n2b", "n3b")
+"""Workers whose names make each the backup node of one candidate."""
+
 REFUSED = Line(0, "001", "Dec 26 10:00:00 door badge[7]: refused user=ana from=198.51.100.1")
 
 
@@ -239,30 +244,157 @@ def test_a_killed_node_whose_copy_was_complete_causes_no_report_and_no_second_co
     assert simulate(tmp_path, scene) == []
 
 
-def test_a_master_that_missed_the_shared_counts_merges_them_when_their_nodes_answer(tmp_path: Path) -> None:
-    async def probe(cluster: Cluster, node: Node, count: int) -> None:
-        line = Line(0, "002", REFUSED.text.replace("refused", "probed"))
-        cluster.run_on(
-            node, node.pipeline.submit_agentless_events, [line.to_arrival(node.get_time())] * count
-        )
-        await asyncio.sleep(4)
+async def probe(cluster: Cluster, node: Node, count: int) -> None:
+    """Send events of which six are a spray across agents, and wait for their checkpoint."""
+    line = Line(0, "002", REFUSED.text.replace("refused", "probed"))
+    cluster.run_on(node, node.pipeline.submit_agentless_events, [line.to_arrival(node.get_time())] * count)
+    await asyncio.sleep(4)
 
+
+def get_master(cluster: Cluster) -> Node:
+    (master,) = (node for node in cluster.nodes.values() if node.lease.is_held() and not node.owner.is_dead)
+    return master
+
+
+def test_a_master_that_missed_the_shared_counts_merges_them_when_their_nodes_answer(tmp_path: Path) -> None:
     async def scene(cluster: Cluster) -> None:
-        (master,) = (node for node in cluster.nodes.values() if "shared" in node.service.memory.owned)
+        master = get_master(cluster)
         await probe(cluster, master, 4)
         kill(cluster, master.name)
         cut_off(cluster, f"{master.name}b")  # its backup node
         await asyncio.sleep(15)
-        (following,) = (
-            node for node in cluster.nodes.values() if node is not master and node.lease.is_held()
-        )
+        following = get_master(cluster)
         assert reports_missed_counts(following)
         await probe(cluster, following, 1)
         cut_off(cluster)
         await asyncio.sleep(15)
         await probe(cluster, following, 1)
 
-    assert simulate(tmp_path, scene, ["n1b", "n2b", "n3b"]) == [SPRAY]
+    assert simulate(tmp_path, scene, BACKUPS) == [SPRAY]
+
+
+async def lose_master_while_the_engine_stands_still(cluster: Cluster) -> str:
+    """Elect a master after each presence has expired. Return the former one's backup node, which is still cut off."""
+    master = get_master(cluster)
+    await probe(cluster, master, 4)
+    kill(cluster, master.name)
+    cluster.hub.network.split(*([name] for name in cluster.nodes))
+    cluster.hub.changed()
+    await asyncio.sleep(ENTRY_TTL_S + 2)
+    cut_off(cluster, f"{master.name}b")
+    async with asyncio.timeout(15):
+        while not any(node.lease.is_held() for node in cluster.nodes.values()):
+            await asyncio.sleep(0.05)
+    return f"{master.name}b"
+
+
+def test_a_new_master_waits_for_nodes_whose_presence_has_expired_with_the_engine(tmp_path: Path) -> None:
+    async def scene(cluster: Cluster) -> None:
+        await lose_master_while_the_engine_stands_still(cluster)
+        await asyncio.sleep(0.3)
+        cut_off(cluster)
+        await asyncio.sleep(6)
+        await probe(cluster, get_master(cluster), 2)
+        assert not list(get_master(cluster).service.list_problems())
+
+    assert simulate(tmp_path, scene, BACKUPS) == [SPRAY]
+
+
+def test_a_new_master_names_the_absent_nodes_with_its_counts_and_merges_them_later(tmp_path: Path) -> None:
+    async def scene(cluster: Cluster) -> None:
+        backup = await lose_master_while_the_engine_stands_still(cluster)
+        await asyncio.sleep(10)
+        master = get_master(cluster)
+        assert f"({backup[:-1]}, {backup})" in "".join(master.service.list_problems())
+        await probe(cluster, master, 1)
+        cut_off(cluster)
+        await asyncio.sleep(10)
+        assert reports_missed_counts(master) and not master.service.memory.list_awaited_nodes()
+        await probe(cluster, master, 1)
+
+    assert simulate(tmp_path, scene, BACKUPS) == [SPRAY]
+
+
+@pytest.mark.parametrize("is_master_late", [True, False])
+def test_a_cluster_that_starts_node_by_node_keeps_its_counts_and_reports_only_a_real_gap(
+    tmp_path: Path, is_master_late: bool
+) -> None:
+    async def scene(cluster: Cluster) -> None:
+        master = get_master(cluster)
+        await probe(cluster, master, 4)
+        late = master.name if is_master_late else next(name for name in NODES if name != master.name)
+        for name in cluster.nodes:
+            kill(cluster, name)
+        await asyncio.sleep(20)
+        for names in (cluster.nodes.keys() - {late, f"{late}b"}, {late, f"{late}b"}):
+            for name in sorted(names):
+                cluster.start_node(name)
+            await asyncio.sleep(15)
+        master = get_master(cluster)
+        assert len(list(master.service.list_problems())) == reports_missed_counts(master) == is_master_late
+        await probe(cluster, master, 2)
+
+    assert simulate(tmp_path, scene, BACKUPS) == [SPRAY]
+
+
+def test_an_agent_of_a_dead_node_gets_its_counts_from_a_backup_whose_presence_had_expired(
+    tmp_path: Path,
+) -> None:
+    async def scene(cluster: Cluster) -> None:
+        node = cluster.nodes["n2"]
+        await refuse_at(cluster, cluster.nodes["w1"], 4)
+        kill(cluster, "w1")
+        cut_off(cluster, "w2")
+        await asyncio.sleep(20)
+        await refuse_at(cluster, node, 1)
+        assert node.service.memory.list_awaited_nodes() == ["w1", "w2"]
+        cut_off(cluster)
+        await asyncio.sleep(10)
+        await refuse_at(cluster, node, 1)
+
+    assert simulate(tmp_path, scene, ["w1", "w2"]) == [BRUTE_FORCE]
+
+
+def test_workers_that_leave_without_agents_cause_no_report(tmp_path: Path) -> None:
+    async def scene(cluster: Cluster) -> None:
+        await refuse_at(cluster, cluster.nodes["n1"], 1)
+        kill(cluster, "w1")
+        kill(cluster, "w2")
+        await asyncio.sleep(20)
+        await refuse_at(cluster, cluster.nodes["n2"], 1)
+        assert not list(cluster.nodes["n2"].service.list_problems())
+
+    assert simulate(tmp_path, scene, ["w1", "w2"]) == []
+
+
+def test_an_absent_node_that_returns_as_a_restricted_one_adds_no_shared_counts(tmp_path: Path) -> None:
+    async def scene(cluster: Cluster) -> None:
+        backup = await lose_master_while_the_engine_stands_still(cluster)
+        await asyncio.sleep(10)
+        cluster.restricted.add(backup)
+        cut_off(cluster)
+        await asyncio.sleep(10)
+        await probe(cluster, get_master(cluster), 2)
+
+    assert simulate(tmp_path, scene, [*BACKUPS, "r1"]) == []
+
+
+def test_facts_are_not_durable_while_the_backup_node_is_absent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scene(cluster: Cluster) -> None:
+        master = get_master(cluster)
+        for node in cluster.nodes.values():
+            if node is not master:
+                monkeypatch.setattr(node.presence, "_write_own_presence_entry", partial(asyncio.sleep, 0))
+        await asyncio.sleep(ENTRY_TTL_S + 2)
+        await probe(cluster, next(node for node in cluster.nodes.values() if node is not master), 1)
+        assert not master.service.memory.durable
+        monkeypatch.undo()
+        await asyncio.sleep(5)
+        assert master.service.memory.durable
+
+    simulate(tmp_path, scene)
 
 
 def test_a_full_disk_is_reported_and_all_counts_reach_the_backup_once_it_has_room(

@@ -1,6 +1,6 @@
 """A simulated cluster that analyzes a scenario under one kind of fault, in virtual time.
 
-Lease, presence, agent statuses, pipeline, session, service and store are the product's. The engine, the alert files
+Lease, presence, known nodes, statuses, pipeline, session, service and store are the product's. The engine, the alert files
 and the senders are doubles. An agent sends its lines again until it has a receipt. Syslog lines go to any running node,
 whose write-ahead log keeps them until they are written.
 """
@@ -22,6 +22,7 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.native import Verdicts
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
+from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
@@ -104,13 +105,23 @@ class Node:
         clock.skew_s = cluster.skews_s.get(name, 0.0)
         self._entropy = SeededEntropy(cluster.chance.getrandbits(32))
         link, instance = SimLink(cluster.hub, name, self.owner), f"{cluster.chance.getrandbits(32)}"
-        self.lease = Lease(link, clock, instance, is_candidate=name in cluster.hub.members)
-        info = NodeInfo(name=name, address=name, instance=instance, shares_detection=cluster.is_sharing)
+        is_candidate = name in cluster.hub.members
+        self.lease = Lease(link, clock, instance, is_candidate=is_candidate)
+        info = NodeInfo(
+            name=name,
+            address=name,
+            type="master" if is_candidate else "worker",
+            instance=instance,
+            shares_detection=cluster.is_sharing,
+        )
         self.presence, self.statuses = Presence(link, clock, info), AgentStatusTable(link, name, clock)
+        known_path = cluster.folder / f"{name}.known.json"
+        self._known = KnownNodes(link, self.presence, clock, known_path, self.lease.is_held)
         self._identities = RestrictedNodeStore(link, clock, lambda nodes: None)
         identities = SimpleNamespace(is_caught_up=True, is_restricted=cluster.restricted.__contains__)
         data = SimpleNamespace(
             presence=self.presence,
+            known_nodes=self._known,
             lease=self.lease,
             status_table=self.statuses,
             restricted_nodes=identities if cluster.restricted else self._identities,
@@ -121,7 +132,7 @@ class Node:
             ),
         )
         context = SimpleNamespace(
-            node_name=name, config=SimpleNamespace(cluster=SimpleNamespace(disabled=False))
+            node_name=name, clock=clock, config=SimpleNamespace(cluster=SimpleNamespace(disabled=False))
         )
         view = DetectionClusterView(cast(Any, context), cast(Any, data))
         self.store = CheckpointStore(cluster.folder / name / "checkpoints.db")
@@ -157,7 +168,8 @@ class Node:
 
     async def run(self) -> None:
         tasks, stop = TaskSet("node"), Stop()
-        parts: list[Any] = [self.presence, self.lease, self.statuses, self._identities]
+        parts: list[Any] = [self.presence, self.lease, self.statuses, self._identities, self._known]
+        tasks.start(self._known.run_update_loop(stop), name="known nodes")
         for part in parts + [self.service] * self._cluster.is_sharing:
             tasks.start(part.run(stop), name=type(part).__name__)
         deadline = self.clock.monotonic() + 5.0

@@ -15,6 +15,8 @@ Invariants:
 * Only the owner adds to a chain. It saves a scope before it gives it up, and `_lock` keeps the versions in order.
 * A claim never waits long for a silent node. `_missed` keeps that node until it answers, and `incomplete_claims`
   counts each scope that may lack memory.
+* A node without a presence is not known to be dead. A claim treats a recent one as silent, and `_awaited` names it if
+  its backup node is silent too.
 * `durable` names only facts whose checkpoint the backup node has, or has failed to take for UNCOPIED_DURABLE_S.
 
 Example: agent 007 moves from n1 to n3. n2 is the backup node of n1. Chains are written as (epoch, version).
@@ -70,6 +72,9 @@ CLAIM_TIMEOUT_S, BACKLOG_TIMEOUT_S = 1.5, 1.0
 """Time for a node to answer a claim, and the part of it in which that node analyzes the events that it still has."""
 
 HOLDING_POLL_S = 0.02
+
+RETURN_WAIT_S, AWAITED_S = 4.0, 3_600.0
+"""Time for which a new master waits for absent nodes that may have its memory, and for which the status names them."""
 
 MAX_CLAIMED = 1_000
 """Scopes in one claim."""
@@ -176,6 +181,7 @@ class _Chain:
     loaded: tuple[int, int]
     """The rank of the newest checkpoint that a claim or a merge has loaded."""
     claimed_at: float
+    former_node: str
     is_reported: bool = False
     """True once the scope counts in `incomplete_claims`."""
     rewritten_from: int = 0
@@ -215,6 +221,8 @@ class MemorySync:
         """The number before which the facts of each session are on two nodes."""
         self._missed: dict[str, dict[str, _Chain]] = {}
         """The scopes of which each node may have a newer chain than their claim has loaded."""
+        self._awaited: dict[tuple[str, str], float] = {}
+        """When a claim last went on without a former owner and its backup node, because one of them was absent."""
         self.claiming: set[str] = set()
         """The scopes whose claim is under way. The caller of `claim` keeps this set."""
         self._outdated: dict[str, int] = {}
@@ -230,6 +238,11 @@ class MemorySync:
         if not self._missed:
             return []
         return [node for node in self._view.list_reporting_nodes() if node in self._missed]
+
+    def list_awaited_nodes(self) -> list[str]:
+        """Return the nodes that may have the only copies of memory that a claim of the last AWAITED_S needed."""
+        since = self._clock.monotonic() - AWAITED_S
+        return sorted({node for pair, at in self._awaited.items() if at > since for node in pair})
 
     def is_claimed(self, scope: str) -> bool:
         """Return True if this node owns the scope, or is claiming it."""
@@ -255,12 +268,17 @@ class MemorySync:
 
     async def claim(self, scopes: Sequence[str], term: int = 0) -> None:
         """Load the newest memory of these scopes into the session."""
+        if SHARED in scopes:
+            await self._wait_for_former_masters()
         own_name = self._link.node_name
         owned = {scope for scope in scopes if self.should_own(scope)}
         former_nodes = {scope: self._view.get_former_node(scope) for scope in owned}
         offers, answered = await self._collect_heads(scopes, former_nodes)
-        silent = {node for node, _ in self._view.list_peers()} - answered
-        is_complete = self._has_all_chains(answered)
+        live, absent = set(dict(self._view.list_peers())), set(self._view.list_absent_peers())
+        silent = (live | absent) - answered
+        is_complete = not self._find_silent_pairs(live, answered)
+        owners = {*former_nodes.values(), *(self._view.list_candidates() if SHARED in owned else ())}
+        awaited = [pair for pair in self._find_silent_pairs(live | absent, answered) if pair[0] in owners]
         chains, holders = await self._fetch_newest(scopes, offers)
         async with self._lock:
             # An agent may have moved on meanwhile. A higher epoch here would hide the chain of its new owner.
@@ -278,9 +296,13 @@ class MemorySync:
                     adopted += [replace(row, epoch=epoch) for row in rows]
                 version = max([newest.version, *(row.version for row in rows)])
                 loaded = _rank(rows[-1]) if rows else (0, 0)
-                chain = self.owned[scope] = _Chain(epoch, version, loaded, self._clock.monotonic())
+                chain = self.owned[scope] = _Chain(
+                    epoch, version, loaded, self._clock.monotonic(), former_nodes[scope]
+                )
                 if not is_complete or loaded < _rank(newest):
                     self._report_incomplete(chain)
+                elif awaited:
+                    self._awaited |= dict.fromkeys(awaited, chain.claimed_at)
                 elif scope == SHARED:  # the nodes report the facts again that the copy lacks
                     continue
                 unread = {
@@ -296,12 +318,20 @@ class MemorySync:
             await self._append(adopted, {row.scope for row in adopted})
             await self._load(wanted, chains, Load([], term))
 
-    def _has_all_chains(self, answered: set[str]) -> bool:
-        """Return True if each trusted node or its backup node has answered."""
-        ring = [name for name, _ in self._view.list_peers()]
-        if not self._view.is_restricted():
-            ring = sorted([self._link.node_name, *ring])
-        return all(answered & {node, backup} for node, backup in zip(ring, ring[1:] + ring[:1], strict=True))
+    async def _wait_for_former_masters(self) -> None:
+        """Wait up to RETURN_WAIT_S until each candidate or its backup node is live. A merge would come too late."""
+        deadline = self._clock.monotonic() + RETURN_WAIT_S
+        while self._clock.monotonic() < deadline:
+            live = {self._link.node_name, *dict(self._view.list_peers())}
+            pairs = self._find_silent_pairs({*live, *self._view.list_absent_peers()}, live)
+            if dict(pairs).keys().isdisjoint(self._view.list_candidates()):
+                return
+            await self._clock.sleep(CLAIM_RETRY_S)
+
+    def _find_silent_pairs(self, peers: set[str], answered: set[str]) -> list[tuple[str, str]]:
+        """Return each node among `peers` with its backup node, if neither has answered."""
+        ring = sorted(peers if self._view.is_restricted() else {self._link.node_name, *peers})
+        return [pair for pair in zip(ring, ring[1:] + ring[:1], strict=True) if answered.isdisjoint(pair)]
 
     def _report_incomplete(self, chain: _Chain) -> None:
         self.incomplete_claims += not chain.is_reported
@@ -327,12 +357,15 @@ class MemorySync:
             if self._view.is_restricted():
                 permitted = self._keep_permitted(NodeRequest(self._link.node_name, True), list(chains))
                 chains = {scope: chains[scope] for scope in permitted if self._is_trusted(node)}
+            elif not self._is_trusted(node):  # it was absent at the claim, and not known as restricted
+                chains = {scope: chain for scope, chain in chains.items() if chain.former_node == node}
             if chains:
                 await self._merge_chains(node, chains)
             for scope, chain in batch.items():
                 if missed.get(scope) is chain:
                     del missed[scope]
-        self._missed.pop(node, None)
+        if self._missed.pop(node, None) is not None and self._is_trusted(node):
+            self._awaited = {pair: at for pair, at in self._awaited.items() if node not in pair}
 
     async def _merge_chains(self, node: str, chains: dict[str, _Chain]) -> None:
         # A node that was cut off may own an agent no longer, so it makes no other node release one. A restricted
@@ -678,9 +711,10 @@ class MemorySync:
                         break
             error_text = "" if copies else error_text
             self.copy_error = error_text
+            is_safe = bool(copies) or not (peers or self._view.list_absent_peers())
             while self._uncopied:
                 stored_position, stored_at, term, counted = self._uncopied[0]
-                is_copied = not error_text and stored_position <= position
+                is_copied = is_safe and stored_position <= position
                 if not is_copied and self._clock.monotonic() - stored_at < UNCOPIED_DURABLE_S:
                     break
                 self._uncopied.popleft()

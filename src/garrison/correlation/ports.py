@@ -28,8 +28,16 @@ class ClusterView(Protocol):
         """Return the name and the instance of each other live, trusted node that shares its detection, by name."""
         ...
 
+    def list_absent_peers(self) -> list[str]:
+        """Return the nodes that were peers a short time ago. They may still run, and may have the newest memory."""
+        ...
+
+    def list_candidates(self) -> list[str]:
+        """Return the known nodes that can be the master, whether they run or not."""
+        ...
+
     def list_reporting_nodes(self) -> list[str]:
-        """Return the other live nodes, including restricted ones."""
+        """Return the other live nodes, including restricted ones; none before this node can tell them apart."""
         ...
 
     def list_outdated_nodes(self) -> list[str]:

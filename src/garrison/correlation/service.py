@@ -134,6 +134,7 @@ class CorrelationService:
         self._wakeup = Wakeup()
         self._tasks = TaskSet("correlation")
         self._is_alone = False
+        self._awaited: list[str] = []
         self._claims: dict[str, None] = {}
         self._connected: dict[str, None] = {}
         """Agents that have connected to this node, and whose memory may not be loaded yet."""
@@ -251,7 +252,7 @@ class CorrelationService:
 
     async def _poll(self) -> Polled:
         async with self._polling:
-            has_peers = bool(self._view.list_reporting_nodes())
+            has_peers = bool(self._view.list_reporting_nodes() or self._view.list_absent_peers())
             polled = await self._session.execute(
                 Poll(has_peers, self._view.is_restricted(), not self._busy["report"])
             )
@@ -260,6 +261,9 @@ class CorrelationService:
         elif self._is_alone and not polled.is_alone:
             log.info("Counts across agents are shared again.")
         self._is_alone = polled.is_alone
+        if (awaited := self.memory.list_awaited_nodes()) and awaited != self._awaited:
+            log.warning("%s", _describe_awaited(awaited))
+        self._awaited = awaited
         self._record_losses(asdict(polled.figures) | self._list_own_losses())
         self._claims |= dict.fromkeys(polled.claims)
         if polled.report:
@@ -398,11 +402,12 @@ class CorrelationService:
         if self._is_alone:
             yield "it counts across agents alone, because the master does not answer: it catches up by itself"
         if outdated := self._view.list_outdated_nodes():
-            names = printable(", ".join(outdated[:5]), 200).replace(":", "_")
             yield (
-                f"some nodes count alone and hand over no counts ({names}): "
+                f"some nodes count alone and hand over no counts ({_join_names(outdated)}): "
                 "finish the upgrade, or set garrison.shared_detection there"
             )
+        if awaited := memory.list_awaited_nodes():
+            yield _describe_awaited(awaited)
         if memory.store_error:
             reason = printable(memory.store_error, 120).replace(":", ",")
             yield f"its counts are not saved, so a restart loses them ({reason}): check the disk of queue/correlation"
@@ -412,6 +417,14 @@ class CorrelationService:
         for kind, (count, lost_at) in self._losses.items():
             if now - lost_at < PROBLEM_SHOWN_S:
                 yield LOSSES[kind].format(count)
+
+
+def _describe_awaited(nodes: list[str]) -> str:
+    return f"earlier counts may be on nodes that are out of reach ({_join_names(nodes)}): start one of them"
+
+
+def _join_names(nodes: list[str]) -> str:
+    return printable(", ".join(nodes[:5]), 200).replace(":", "_")
 
 
 def _split(scopes: list[str]) -> list[list[str]]:

@@ -8,12 +8,15 @@ from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
 from garrison.registry.statuses.model import AgentStatus
 
+RECENT_S = 60.0
+"""Time after a node's departure in which claims still expect it. By then, the owners have another backup node."""
+
 
 class DetectionClusterView:
     """Reads the tables that this node follows."""
 
     def __init__(self, context: NodeContext, data: ClusterData) -> None:
-        self._name = context.node_name
+        self._name, self._clock = context.node_name, context.clock
         self._has_cluster = not context.config.cluster.disabled
         self._data = data
         self._restricted: set[str] = set()
@@ -55,9 +58,27 @@ class DetectionClusterView:
             if node.shares_detection and identities.is_caught_up and node.name not in self._restricted
         )
 
+    def list_absent_peers(self) -> list[str]:
+        """Return the known, trusted nodes that the last master saw running, or that left within RECENT_S.
+
+        An engine that stands still lets the presence of running nodes expire, and a node that starts has seen none.
+        """
+        identities, since = self._data.restricted_nodes, self._clock.now().timestamp() - RECENT_S
+        present = {node.name for node in self._list_other_nodes() if identities.is_caught_up} | {self._name}
+        return [
+            name
+            for name, node in self._data.known_nodes.get_all().items()
+            if name not in present and not 0 < node.left_at < since and not identities.is_restricted(name)
+        ]
+
+    def list_candidates(self) -> list[str]:
+        """Return the known nodes that can be the master, whether they run or not."""
+        return [name for name, node in self._data.known_nodes.get_all().items() if node.type == "master"]
+
     def list_reporting_nodes(self) -> list[str]:
-        """Return the other live nodes that share their detection, including restricted ones."""
-        return [node.name for node in self._list_other_nodes() if node.shares_detection]
+        """Return the other live nodes that share their detection, including restricted ones, once those are known."""
+        is_known = self._data.restricted_nodes.is_caught_up
+        return [node.name for node in self._list_other_nodes() if node.shares_detection and is_known]
 
     def list_outdated_nodes(self) -> list[str]:
         """Return the live nodes that detect alone, because of their release or their settings."""
