@@ -295,7 +295,7 @@ def _vulnerabilities(word: str) -> dict[str, Any]:
     texts = ("cve title vector kev published agent agent_name release package source version fixed_version note record "
              "reference reason worst_cve source_version channel kernel id who group until name date signer day")  # fmt: skip
     counts = ("cvss epss hosts hosts_with_fix findings exploited fixable critical high medium low untriaged hosts_affected "
-              "hosts_not_judged hosts_missing decided records skipped since_first_scan decides is_old is_expired")  # fmt: skip
+              "hosts_not_judged hosts_without_inventory hosts_missing decided records skipped since_first_scan decides is_old is_expired")  # fmt: skip
     item: dict[str, Any] = {
         **dict.fromkeys(texts.split(), word),
         **dict.fromkeys(counts.split(), 1),

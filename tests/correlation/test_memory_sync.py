@@ -282,9 +282,10 @@ async def lose_master_while_the_engine_stands_still(cluster: Cluster) -> str:
     cluster.hub.changed()
     await asyncio.sleep(ENTRY_TTL_S + 2)
     cut_off(cluster, f"{master.name}b")
-    async with asyncio.timeout(15):
-        while not any(node.lease.is_held() for node in cluster.nodes.values()):
-            await asyncio.sleep(0.05)
+    is_elected = asyncio.Event()
+    for name in NODES:
+        cluster.nodes[name].lease.add_holder_listener(lambda holder: is_elected.set() if holder else None)
+    await asyncio.wait_for(is_elected.wait(), 15)
     return f"{master.name}b"
 
 

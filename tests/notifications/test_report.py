@@ -42,7 +42,7 @@ def build(customer: str | None) -> Notice:
     async def execute_command(request: Any) -> Any:
         hosts = len(request.wanted.agents or (1, 2))
         return (
-            FleetExposure(hosts=hosts, feed_built=NOW)
+            FleetExposure(hosts=hosts, hosts_without_inventory=3, feed_built=NOW)
             if isinstance(request, ShowExposure)
             else ReportPage([], 0)
         )
@@ -78,3 +78,4 @@ def test_the_report_for_all_hosts_names_its_gaps() -> None:
     assert (
         "This part is partial: the node foreign is down" in (text := build(None).text) and "Opened: 3" in text
     )
+    assert "This part is partial: 3 hosts have no inventory" in text

@@ -109,9 +109,9 @@ class FindingLab(HostLab):
         (self.root / DECISIONS).parent.mkdir(parents=True, exist_ok=True)
         (self.root / DECISIONS).write_bytes(encode(DecisionFile(decisions=decisions)))
 
-    def ask(self, kind: type, **wanted: Any) -> Any:
+    def ask(self, kind: type, expected: frozenset[int] = frozenset(), **wanted: Any) -> Any:
         return self.engine.handle_request(
-            ReportRequest(self.context, RPC_METHODS[kind].name, FindingFilter(**wanted))
+            ReportRequest(self.context, RPC_METHODS[kind].name, FindingFilter(**wanted), expected)
         )
 
     def alerts(self) -> list[tuple[str, str, str]]:

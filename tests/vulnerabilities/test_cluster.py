@@ -77,6 +77,8 @@ async def play(nodes: Cluster, agent: Agent) -> None:
 
 
 async def report_uncovered_system(nodes: Cluster, agent: Agent) -> None:
+    listed = await asyncio.to_thread(printed, nodes, "m1", "vulnerabilities list")
+    assert "No inventory is known of 1 of 2 hosts." in listed
     stock = await StockAgent(agent).connect(nodes.agent_port, nodes["m1"].address)
     await stock.hello()
     stock.send(
@@ -115,10 +117,8 @@ def test_a_real_cluster_imports_a_feed_lists_vulnerabilities_and_records_a_vex_d
         nodes.wait(lambda: "old data of debian" in nodes.try_garrison("m1", "cluster", "status").stdout)
 
         printed(nodes, "m1", f"vulnerabilities decide {B} false --reason checked --host {agent.name}")
-        assert [each["cve"] for each in json.loads(printed(nodes, "m1", "vulnerabilities list --json"))] == [
-            C,
-            D,
-        ]
+        listed = nodes.garrison("m1", "vulnerabilities", "list", "--json")
+        assert [each["cve"] for each in json.loads(listed.stdout)] == [C, D]
         journal = printed(nodes, "m2", "cluster journal")
         assert journal.count("feed imported") == 2 and f"agent:{agent.id}: false: checked" in journal
         printed(nodes, "m1", f"backup {tmp_path}/backup")

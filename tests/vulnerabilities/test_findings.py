@@ -95,7 +95,8 @@ def test_each_list_names_the_hosts_that_were_not_judged(lab: FindingLab, query: 
     assert len(expected) == 2 and page.not_judged == expected | {
         "099": ["No inventory is known for that time."]
     }
-    fleet = lab.ask(query)
+    fleet = lab.ask(query, frozenset({1, 2, 98, 99}))
+    assert fleet.hosts_without_inventory == 2
     assert (fleet.hosts, fleet.hosts_not_judged, fleet.not_judged) == (4, 1, None)
 
 

@@ -143,6 +143,7 @@ async def _describe_vulnerabilities(sources: ReportSources, agents: Sequence[Age
     lines = [Line(total, "/vulnerabilities")]
     lines += [Line(f"{cve.cve}, {cve.severity}, hosts: {cve.hosts}") for cve in cves.items]
     gaps = [f"the feed does not cover {sums.hosts_not_judged} hosts"] * bool(sums.hosts_not_judged)
+    gaps += [f"{sums.hosts_without_inventory} hosts have no inventory"] * bool(sums.hosts_without_inventory)
     return [Part("Vulnerabilities", lines, gaps)]
 
 

@@ -22,7 +22,8 @@ class ReportPage(Struct, Generic[T], frozen=True):
 
     `total` is the number of items on all pages, and `feed_built` is the build time of the feed that was used.
     `hosts` counts the selected hosts with an inventory, and `hosts_not_judged` those of them whose release the feed does
-    not cover. `not_judged` has each host's reasons for missing findings, by agent id; it is None without `with_gaps`.
+    not cover. `hosts_without_inventory` counts the other selected agents. `not_judged` has each host's reasons for
+    missing findings, by agent id; it is None without `with_gaps`.
     """
 
     items: list[T]
@@ -30,6 +31,7 @@ class ReportPage(Struct, Generic[T], frozen=True):
     feed_built: datetime | None = None
     hosts: int = 0
     hosts_not_judged: int = 0
+    hosts_without_inventory: int = 0
     not_judged: dict[str, list[str]] | None = None
 
 
@@ -118,12 +120,14 @@ class HostExposure(FindingCounts, frozen=True, kw_only=True):
 class FleetExposure(FindingCounts, frozen=True, kw_only=True):
     """The finding counts of all selected hosts.
 
-    `hosts_not_judged` counts the hosts whose release the feed does not cover.
+    `hosts_not_judged` counts the hosts whose release the feed does not cover. `hosts_without_inventory` counts the
+    selected agents that are not among `hosts`.
     """
 
     hosts: int = 0
     hosts_affected: int = 0
     hosts_not_judged: int = 0
+    hosts_without_inventory: int = 0
     cves: int = 0
     decided: int = 0
     feed_built: datetime | None = None

@@ -11,6 +11,7 @@ from garrison.core.errors import ClusterUnavailable, GarrisonError, StoreError
 from garrison.core.log import printable
 from garrison.core.rpc import RPC_METHODS, A, get_response_type
 from garrison.core.tasks import Stop, sleep_or_stop, wait_for_first
+from garrison.hosts.schema import agent_id_to_number, format_agent_id
 from garrison.vulnerabilities import reports, rpc
 from garrison.vulnerabilities.commands import VulnerabilityCommands
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
@@ -143,6 +144,12 @@ class VulnerabilityService:
         """
         return {"vulnerability_alerts": self._alerts.omitted}
 
+    def _select_hosts(self, numbers: list[int] | None) -> frozenset[int]:
+        """Return the registered agents among `numbers`, or all. A source has no host, so it is left out."""
+        registry = self._deps.registry
+        agents = registry.agents() if numbers is None else map(registry.agent, map(format_agent_id, numbers))
+        return frozenset(agent_id_to_number(agent.id) for agent in agents if agent and agent.source is None)
+
     async def query_findings(self, query: rpc.FindingQuery[A]) -> A:
         """Run a query about findings against this node's feed and host states.
 
@@ -150,9 +157,8 @@ class VulnerabilityService:
         """
         self._deps.require_trusted_node()
         if feed := await self._client.refresh_feed():
-            request = ReportRequest(
-                self._client.build_context(feed), RPC_METHODS[type(query)].name, query.wanted
-            )
+            context, name = self._client.build_context(feed), RPC_METHODS[type(query)].name
+            request = ReportRequest(context, name, query.wanted, self._select_hosts(query.wanted.agents))
             return await self._client.send_request(request, get_response_type(query))
         if isinstance(query, rpc.ExplainCve):
             raise FeedError("The cluster has no feed. Import one with: garrison feeds import FILE")

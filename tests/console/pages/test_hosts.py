@@ -113,6 +113,12 @@ async def test_host_comparison_reports_missing_data_instead_of_no_differences(tm
 
 
 @played
+async def test_the_summary_tells_an_assessment_that_was_never_reported(tmp_path: Path) -> None:
+    async with fleet(tmp_path) as lab:
+        assert "Assessment There is no data of host-2 for:" in await text(lab, "/hosts/002")
+
+
+@played
 async def test_the_search_box_finds_accounts_and_files_in_the_states_of_hosts(tmp_path: Path) -> None:
     async with fleet(tmp_path) as lab:
         with HostLab(tmp_path) as store:

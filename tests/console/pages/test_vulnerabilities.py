@@ -32,7 +32,9 @@ async def fleet(folder: Path) -> AsyncIterator[Lab]:
 
     def answer(kind: type, given: dict[str, Any]) -> object:
         return to_json_values(
-            engine.ask(kind, **asdict(validate_and_convert(given["wanted"], FindingFilter)))
+            engine.ask(
+                kind, frozenset({1, 2, 3, 4}), **asdict(validate_and_convert(given["wanted"], FindingFilter))
+            )
         )
 
     def decide(given: dict[str, Any]) -> object:
@@ -76,6 +78,7 @@ async def test_vulnerability_lists_apply_sort_and_filter_parameters_and_have_no_
         lab.node.cluster.answers["feed_status"] = {"sources": [source]}
         assert "findings may be missing" in await lab.get(ROOT)
         assert "hosts that the feed does not cover" in await lab.get(ROOT)
+        assert "1</b>hosts without an inventory" in await lab.get(ROOT)
         assert "the feed has no records of debian:13" in await lab.get(f"{ROOT}/hosts/003")
         pages = [
             await lab.get(ROOT + path) for path in ("", "/hosts/001", f"/cves/{A}", "/updates", "/hosts")

@@ -102,8 +102,8 @@ TOOLS = (
         "List vulnerable packages with their CVEs. agents_list names hosts by the ids of their agents, and "
         "failed_items has those of them that are unknown or forbidden. If feed_built is null, there is no feed, so "
         "nothing is known. not_judged says for each host why findings may be missing. If it is null, hosts counts the "
-        "hosts with an inventory, and hosts_not_judged those that the feed does not cover; name up to 20 hosts before "
-        "you call them safe.",
+        "hosts with an inventory, hosts_not_judged those that the feed does not cover, and hosts_without_inventory the "
+        "unknown rest; name up to 20 hosts before you call them safe.",
         {"limit": 20},
     ),
     Tool(

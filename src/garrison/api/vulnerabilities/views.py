@@ -226,6 +226,7 @@ async def _fetch_page(
         feed_built=page.feed_built,
         hosts=page.hosts,
         hosts_not_judged=page.hosts_not_judged,
+        hosts_without_inventory=page.hosts_without_inventory,
         not_judged=page.not_judged,
     )
 

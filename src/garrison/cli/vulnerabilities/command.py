@@ -288,6 +288,8 @@ def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.
             f"The feed does not cover {page.hosts_not_judged} of {page.hosts} hosts: see garrison vulnerabilities hosts",
             file=sys.stderr,
         )
+    if missing := page.hosts_without_inventory:
+        print(f"No inventory is known of {missing} of {page.hosts + missing} hosts.", file=sys.stderr)
     for failure in page.failed_items:
         print(f"WARNING: {printable(failure.error.message, None)}", file=sys.stderr)
     return not page.failed_items

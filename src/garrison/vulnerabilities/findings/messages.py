@@ -55,11 +55,15 @@ class FindingContext(Struct, frozen=True):
 
 
 class ReportRequest(Struct, frozen=True, tag=True):
-    """Asks the findings process for the result of the `FindingQuery` with this name."""
+    """Asks the findings process for the result of the `FindingQuery` with this name.
+
+    `expected` are the selected agents that should have an inventory.
+    """
 
     context: FindingContext
     name: str
     wanted: FindingFilter
+    expected: frozenset[int] = frozenset()
 
 
 class EventRequest(Struct, frozen=True, tag=True):

@@ -229,7 +229,7 @@ class FindingScanner:
         index = results.get_index(as_of if request.name in _VIEWS else None)
         index.rescan_changed_hosts(scan, finding_filter.agents)
         if view := _VIEWS.get(request.name):
-            return view(FleetReports(scan, index, decisions, finding_filter))
+            return view(FleetReports(scan, index, decisions, finding_filter, request.expected))
         tomorrow, deadline = to_timestamp_us(context.at) // DAY + 1, time.monotonic() + TREND_TIME_BUDGET_S
         if results.trend.days != (days := range(tomorrow - finding_filter.days, tomorrow)):
             results.trend = TrendCounter(days)

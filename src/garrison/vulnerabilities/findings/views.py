@@ -60,8 +60,16 @@ class FleetReports:
     """Builds the reports about the fleet's vulnerability findings for one filter."""
 
     def __init__(
-        self, scan: HostScanner, index: FleetIndex, decisions: DecisionIndex, finding_filter: FindingFilter
+        self,
+        scan: HostScanner,
+        index: FleetIndex,
+        decisions: DecisionIndex,
+        finding_filter: FindingFilter,
+        expected: frozenset[int],
     ) -> None:
+        """`expected` are the selected agents that should have an inventory."""
+        self._hosts_without_inventory = len(expected - index.hosts.keys())
+        self._reasons: dict[int, list[str]] = {}
         self._scan = scan
         self._coverage = HostCoverage(scan)
         self._index = index
@@ -96,7 +104,13 @@ class FleetReports:
             }
             not_judged = {agent: sentences for agent, sentences in reasons.items() if sentences}
         return ReportPage(
-            items, total, self._built, len(chosen), self._count_uncovered_hosts(chosen), not_judged
+            items,
+            total,
+            self._built,
+            hosts=len(chosen),
+            hosts_not_judged=self._count_uncovered_hosts(chosen),
+            hosts_without_inventory=self._hosts_without_inventory,
+            not_judged=not_judged,
         )
 
     def list_cves(self) -> ReportPage[reports.FleetCve]:
@@ -194,6 +208,11 @@ class FleetReports:
         return self._build_page(items, len(counts))
 
     def _list_no_verdict_reasons(self, agent: int) -> list[str]:
+        if agent not in self._reasons:
+            self._reasons[agent] = self._find_no_verdict_reasons(agent)
+        return self._reasons[agent]
+
+    def _find_no_verdict_reasons(self, agent: int) -> list[str]:
         if agent not in self._index.hosts:
             return ["No inventory is known for that time."]
         host, hosts, as_of = self._index.hosts[agent], self._scan.hosts, self._index.as_of
@@ -226,6 +245,7 @@ class FleetReports:
             hosts=len(chosen),
             hosts_affected=reduce(or_, counts, 0).bit_count(),
             hosts_not_judged=self._count_uncovered_hosts(chosen),
+            hosts_without_inventory=self._hosts_without_inventory,
             cves=len({shared_flaw.flaw.details.cve for shared_flaw in self._matching_vulnerabilities()}),
             decided=_count_findings(self._vulnerabilities_with_decision()),
             feed_built=self._built,
