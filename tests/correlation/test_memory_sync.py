@@ -338,15 +338,16 @@ def test_a_cluster_that_starts_node_by_node_keeps_its_counts_and_reports_only_a_
     assert simulate(tmp_path, scene, BACKUPS) == [SPRAY]
 
 
+@pytest.mark.parametrize("away_s", [20, 100])
 def test_an_agent_of_a_dead_node_gets_its_counts_from_a_backup_whose_presence_had_expired(
-    tmp_path: Path,
+    tmp_path: Path, away_s: int
 ) -> None:
     async def scene(cluster: Cluster) -> None:
         node = cluster.nodes["n2"]
         await refuse_at(cluster, cluster.nodes["w1"], 4)
         kill(cluster, "w1")
         cut_off(cluster, "w2")
-        await asyncio.sleep(20)
+        await asyncio.sleep(away_s)
         await refuse_at(cluster, node, 1)
         assert node.service.memory.list_awaited_nodes() == ["w1", "w2"]
         cut_off(cluster)
@@ -354,6 +355,38 @@ def test_an_agent_of_a_dead_node_gets_its_counts_from_a_backup_whose_presence_ha
         await refuse_at(cluster, node, 1)
 
     assert simulate(tmp_path, scene, ["w1", "w2"]) == [BRUTE_FORCE]
+
+
+def test_a_backup_node_that_left_before_its_master_is_not_awaited(tmp_path: Path) -> None:
+    async def scene(cluster: Cluster) -> None:
+        former = get_master(cluster)
+        kill(cluster, f"{former.name}b")
+        await asyncio.sleep(20)
+        await probe(cluster, former, 4)
+        kill(cluster, former.name)
+        await asyncio.sleep(15)
+        await probe(cluster, get_master(cluster), 2)
+        assert not list(get_master(cluster).service.list_problems())
+
+    assert simulate(tmp_path, scene, BACKUPS) == [SPRAY]
+
+
+def test_a_new_master_merges_the_copy_of_a_node_that_stood_in_for_the_backup(tmp_path: Path) -> None:
+    async def scene(cluster: Cluster) -> None:
+        former = get_master(cluster)
+        kill(cluster, f"{former.name}b")
+        await asyncio.sleep(20)
+        await probe(cluster, former, 4)
+        kill(cluster, former.name)
+        cut_off(cluster, f"{former.name}c")
+        cluster.start_node(f"{former.name}b")
+        await asyncio.sleep(20)
+        cut_off(cluster)
+        await asyncio.sleep(10)
+        assert reports_missed_counts(get_master(cluster))
+        await probe(cluster, get_master(cluster), 2)
+
+    assert simulate(tmp_path, scene, [*BACKUPS, "n1c", "n2c", "n3c"]) == [SPRAY]
 
 
 def test_workers_that_leave_without_agents_cause_no_report(tmp_path: Path) -> None:

@@ -185,11 +185,13 @@ class _Chain:
     is_reported: bool = False
     """True once the scope counts in `incomplete_claims`."""
     rewritten_from: int = 0
+    takes_only_copies: bool = False
+    """True if the former owner's own chain would count twice: nodes report the facts again that no copy has."""
 
     def lacks(self, head: Head) -> bool:
         """Return True if `head` ends an earlier owner's chain beyond the loaded part."""
         is_earlier = head.epoch < self.epoch or (head.epoch == self.epoch and head.is_own)
-        return is_earlier and _rank(head) > self.loaded
+        return is_earlier and _rank(head) > self.loaded and not (head.is_own and self.takes_only_copies)
 
 
 class MemorySync:
@@ -274,11 +276,10 @@ class MemorySync:
         owned = {scope for scope in scopes if self.should_own(scope)}
         former_nodes = {scope: self._view.get_former_node(scope) for scope in owned}
         offers, answered = await self._collect_heads(scopes, former_nodes)
-        live, absent = set(dict(self._view.list_peers())), set(self._view.list_absent_peers())
-        silent = (live | absent) - answered
-        is_complete = not self._find_silent_pairs(live, answered)
-        owners = {*former_nodes.values(), *(self._view.list_candidates() if SHARED in owned else ())}
-        awaited = [pair for pair in self._find_silent_pairs(live | absent, answered) if pair[0] in owners]
+        is_complete = self._has_all_chains(answered)
+        owners = {*former_nodes.values(), *(self._view.list_candidates() if SHARED in owned else ())} - {""}
+        awaited = self._find_silent_pairs(owners, answered)
+        silent = {*dict(self._view.list_peers()), *self._view.list_absent_peers()}.union(*awaited) - answered
         chains, holders = await self._fetch_newest(scopes, offers)
         async with self._lock:
             # An agent may have moved on meanwhile. A higher epoch here would hide the chain of its new owner.
@@ -303,8 +304,8 @@ class MemorySync:
                     self._report_incomplete(chain)
                 elif awaited:
                     self._awaited |= dict.fromkeys(awaited, chain.claimed_at)
-                elif scope == SHARED:  # the nodes report the facts again that the copy lacks
-                    continue
+                elif scope == SHARED:
+                    chain.takes_only_copies = True
                 unread = {
                     node for node, heads in offers.items() if scope in heads and chain.lacks(heads[scope])
                 }
@@ -323,15 +324,21 @@ class MemorySync:
         deadline = self._clock.monotonic() + RETURN_WAIT_S
         while self._clock.monotonic() < deadline:
             live = {self._link.node_name, *dict(self._view.list_peers())}
-            pairs = self._find_silent_pairs({*live, *self._view.list_absent_peers()}, live)
-            if dict(pairs).keys().isdisjoint(self._view.list_candidates()):
+            if not self._find_silent_pairs(self._view.list_candidates(), live):
                 return
             await self._clock.sleep(CLAIM_RETRY_S)
 
-    def _find_silent_pairs(self, peers: set[str], answered: set[str]) -> list[tuple[str, str]]:
-        """Return each node among `peers` with its backup node, if neither has answered."""
-        ring = sorted(peers if self._view.is_restricted() else {self._link.node_name, *peers})
-        return [pair for pair in zip(ring, ring[1:] + ring[:1], strict=True) if answered.isdisjoint(pair)]
+    def _find_silent_pairs(self, owners: Iterable[str], answered: set[str]) -> list[tuple[str, str]]:
+        """Return each of these former owners with its backup node, if neither has answered."""
+        pairs = ((node, self._view.find_backup_node(node)) for node in owners if node not in answered)
+        return [(node, backup) for node, backup in pairs if backup and backup not in answered]
+
+    def _has_all_chains(self, answered: set[str]) -> bool:
+        """Return True if each live, trusted node or its backup node has answered."""
+        ring = [name for name, _ in self._view.list_peers()]
+        if not self._view.is_restricted():
+            ring = sorted([self._link.node_name, *ring])
+        return all(answered & {node, backup} for node, backup in zip(ring, ring[1:] + ring[:1], strict=True))
 
     def _report_incomplete(self, chain: _Chain) -> None:
         self.incomplete_claims += not chain.is_reported
@@ -364,7 +371,7 @@ class MemorySync:
             for scope, chain in batch.items():
                 if missed.get(scope) is chain:
                     del missed[scope]
-        if self._missed.pop(node, None) is not None and self._is_trusted(node):
+        if self._missed.pop(node, None) is not None:
             self._awaited = {pair: at for pair, at in self._awaited.items() if node not in pair}
 
     async def _merge_chains(self, node: str, chains: dict[str, _Chain]) -> None:

@@ -33,7 +33,11 @@ class ClusterView(Protocol):
         ...
 
     def list_candidates(self) -> list[str]:
-        """Return the known nodes that can be the master, whether they run or not."""
+        """Return the other nodes that may have been the last master, whether they run or not."""
+        ...
+
+    def find_backup_node(self, node: str) -> str:
+        """Return the node that took the last copies of a node, whether they run or not; empty if none is needed."""
         ...
 
     def list_reporting_nodes(self) -> list[str]:

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from garrison.coordination.identity.node_info import NodeInfo
+from garrison.correlation.memory_sync import MERGE_WITHIN_S
 from garrison.correlation.service import CorrelationService
 from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
 from garrison.registry.statuses.model import AgentStatus
 
 RECENT_S = 60.0
-"""Time after a node's departure in which claims still expect it. By then, the owners have another backup node."""
+"""Time after a node's departure in which each claim expects it. By then, running owners have another backup node."""
+
+SWITCH_S = 5.0
+"""Time in which a running node has sent its copies to the next backup node, after the former one has left."""
 
 
 class DetectionClusterView:
@@ -63,7 +67,10 @@ class DetectionClusterView:
 
         An engine that stands still lets the presence of running nodes expire, and a node that starts has seen none.
         """
-        identities, since = self._data.restricted_nodes, self._clock.now().timestamp() - RECENT_S
+        return self._list_absent_since(self._clock.now().timestamp() - RECENT_S)
+
+    def _list_absent_since(self, since: float) -> list[str]:
+        identities = self._data.restricted_nodes
         present = {node.name for node in self._list_other_nodes() if identities.is_caught_up} | {self._name}
         return [
             name
@@ -72,8 +79,23 @@ class DetectionClusterView:
         ]
 
     def list_candidates(self) -> list[str]:
-        """Return the known nodes that can be the master, whether they run or not."""
-        return [name for name, node in self._data.known_nodes.get_all().items() if node.type == "master"]
+        """Return the other nodes that may have been the last master, whether they run or not."""
+        known = self._data.known_nodes.get_all()
+        names = (*dict(self.list_peers()), *self.list_absent_peers())
+        return [name for name in names if name in known and known[name].type == "master"]
+
+    def find_backup_node(self, node: str) -> str:
+        """Return the next trusted node by name that still ran when `node` left.
+
+        It is empty if there is none, or if the node left so long ago that no merge would take its memory.
+        """
+        now, known = self._clock.now().timestamp(), self._data.known_nodes.get_all().get(node)
+        left_at = known.left_at if known and known.left_at and not self._data.presence.is_live(node) else now
+        if now - left_at > MERGE_WITHIN_S:
+            return ""
+        ring = {*dict(self.list_peers()), *self._list_absent_since(left_at - SWITCH_S)}
+        ring |= set() if self.is_restricted() else {self._name}
+        return min(ring - {node}, key=lambda name: (name < node, name), default="")
 
     def list_reporting_nodes(self) -> list[str]:
         """Return the other live nodes that share their detection, including restricted ones, once those are known."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Sequence
 from typing import Any
 
 from garrison.coordination.dispatcher import handler
@@ -144,7 +145,7 @@ class VulnerabilityService:
         """
         return {"vulnerability_alerts": self._alerts.omitted}
 
-    def _select_hosts(self, numbers: list[int] | None) -> frozenset[int]:
+    def _select_hosts(self, numbers: Sequence[int] | None) -> frozenset[int]:
         """Return the registered agents among `numbers`, or all. A source has no host, so it is left out."""
         registry = self._deps.registry
         agents = registry.agents() if numbers is None else map(registry.agent, map(format_agent_id, numbers))
