@@ -10,7 +10,6 @@ import logging
 import math
 import os
 import sys
-import threading
 from collections.abc import Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -96,7 +95,7 @@ def _lower_thread_priority() -> None:
     This works only on Linux, where the nice value is per thread.
     """
     if sys.platform == "linux":
-        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), HASHING_NICENESS)
+        os.nice(HASHING_NICENESS)  # relative, because a node that runs with `Nice=10` may not go back to 5
 
 
 @dataclass(frozen=True, slots=True)
