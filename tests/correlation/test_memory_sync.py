@@ -389,6 +389,24 @@ def test_a_new_master_merges_the_copy_of_a_node_that_stood_in_for_the_backup(tmp
     assert simulate(tmp_path, scene, [*BACKUPS, "n1c", "n2c", "n3c"]) == [SPRAY]
 
 
+@pytest.mark.parametrize(("last", "alerts"), [(1, []), (2, [SPRAY])])
+def test_a_master_that_was_cut_off_reports_its_own_facts_and_each_counts_once(
+    tmp_path: Path, last: int, alerts: list[int]
+) -> None:
+    async def scene(cluster: Cluster) -> None:
+        former = get_master(cluster)
+        await probe(cluster, former, 1)
+        cut_off(cluster, former.name)
+        await probe(cluster, former, 3)
+        await asyncio.sleep(9)
+        cut_off(cluster)
+        await asyncio.sleep(10)
+        assert get_master(cluster) is not former
+        await probe(cluster, get_master(cluster), last)
+
+    assert simulate(tmp_path, scene) == alerts
+
+
 def test_workers_that_leave_without_agents_cause_no_report(tmp_path: Path) -> None:
     async def scene(cluster: Cluster) -> None:
         await refuse_at(cluster, cluster.nodes["n1"], 1)

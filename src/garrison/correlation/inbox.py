@@ -53,6 +53,9 @@ MAX_REPEATED = 8_000
 A new master gets those again, and recognizes only the last 16,000 (`sharing/scope_log.rs`).
 """
 
+OWN_SESSION = 0
+"""The key of the master's own items. In `list_counted`, its number counts all items that the inbox has yielded."""
+
 MAX_SESSIONS = 2_000
 """Sessions of other nodes whose numbers are kept; the one that reported least recently goes first."""
 
@@ -93,9 +96,12 @@ class Inbox:
     def __init__(self, term: int, opens_at: float) -> None:
         self.term = term
         self.refused = 0
+        self.has_peers = False
+        """True if another node could become the master. The inbox then keeps its own items until they are durable."""
         self._opens_at = opens_at
         self._waiting: list[tuple[float, int, int, Item]] = []
         self._size = self._own_number = self._taken = 0
+        self._own_counted: deque[tuple[int, Item]] = deque(maxlen=MAX_REPEATED)
         self._reporters: dict[int, _Reporter] = {}
         self._restricted: dict[str, _RestrictedNode] = {}
         self._budgets = RateLimit(burst=RESTRICTED_BURST, per_s=RESTRICTED_PER_S)
@@ -107,7 +113,16 @@ class Inbox:
     def add_own(self, item: Item) -> None:
         """Add an item of the master's own events."""
         self._own_number += 1
-        self._push(item, 0, self._own_number)
+        self._push(item, OWN_SESSION, self._own_number)
+
+    def forget_own(self, durable: int) -> None:
+        """Forget the master's own items before this number of `list_counted`, because a backup node has them."""
+        while self._own_counted and self._own_counted[0][0] < durable:
+            self._own_counted.popleft()
+
+    def list_own_counted(self) -> list[Item]:
+        """Return the master's own items that it has counted, and that the next master may lack."""
+        return [item for _, item in self._own_counted]
 
     def _push(self, item: Item, session: int, number: int) -> None:
         heapq.heappush(self._waiting, (item.at, session, number, item))
@@ -213,7 +228,8 @@ class Inbox:
             )
             if delay_s and not is_due:
                 return
-            heapq.heappop(waiting)
+            if heapq.heappop(waiting)[1] == OWN_SESSION and self.has_peers:
+                self._own_counted.append((self._taken, item))
             self._size -= item.size
             self._taken += 1
             yield item
@@ -231,7 +247,7 @@ class Inbox:
         for session, number in held + [entry[1:3] for entry in self._waiting]:
             if session in counted:
                 counted[session] = min(counted[session], number)
-        return counted
+        return counted | ({OWN_SESSION: self._taken} if self._own_counted else {})
 
 
 def _decode_item(encoded: msgspec.Raw) -> ReportedFact | ReportedEvent | None:

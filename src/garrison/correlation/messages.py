@@ -164,11 +164,15 @@ class Polled(Struct, frozen=True):
 
 
 class Poll(Command[Polled], frozen=True):
-    """Runs the session's timers. `may_report` is False while a report is under way."""
+    """Runs the session's timers. `may_report` is False while a report is under way.
+
+    `own_durable` is the master's number in `Saved.counted` that its backup node has.
+    """
 
     has_peers: bool
     is_restricted: bool
     may_report: bool
+    own_durable: int = 0
 
 
 class Confirm(Command[None], frozen=True):

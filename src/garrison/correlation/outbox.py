@@ -81,6 +81,12 @@ class Outbox:
         self._items.append(item)
         self._size += item.size
 
+    def add_counted(self, items: list[Item]) -> None:
+        """Keep the items of a master that resigns. Its memory has them already, so it does not count them alone."""
+        for item in items:
+            self.add(item)
+        self._counted_alone = self._first + len(self._items)
+
     def make_room(self) -> bool:
         """Forget the oldest items that the master has, down to MAX_OUTBOX_BYTES. Return True if it is still full."""
         while self._size > MAX_OUTBOX_BYTES and self._first < self._received:

@@ -32,7 +32,7 @@ from garrison.core.tasks import (
     sleep_or_stop,
     wait_for_first,
 )
-from garrison.correlation.inbox import session_key
+from garrison.correlation.inbox import OWN_SESSION, session_key
 from garrison.correlation.memory_sync import MAX_CLAIMED, MemorySync, NodeRequest
 from garrison.correlation.messages import (
     MAX_REPORT_ITEMS,
@@ -253,8 +253,9 @@ class CorrelationService:
     async def _poll(self) -> Polled:
         async with self._polling:
             has_peers = bool(self._view.list_reporting_nodes() or self._view.list_absent_peers())
+            own_durable = self.memory.durable.get(OWN_SESSION, 0)
             polled = await self._session.execute(
-                Poll(has_peers, self._view.is_restricted(), not self._busy["report"])
+                Poll(has_peers, self._view.is_restricted(), not self._busy["report"], own_durable)
             )
         if polled.is_alone and not self._is_alone:
             log.warning("The master does not answer, so this node counts across agents alone.")

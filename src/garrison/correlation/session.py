@@ -150,11 +150,16 @@ class _MasterCounting:
         self._core.note_shared_token(token)
         return True
 
-    def resign(self) -> None:
-        """Stop counting. `take_counted_at_end` then says how far each session's facts were counted."""
-        if self.inbox is not None:
-            self._counted_at_end, self._refused_before = self.inbox.list_counted(), self.refused_facts
-            self.inbox = None
+    def resign(self) -> list[Item]:
+        """Stop counting, and return the own items that no other node may have, as after a partition.
+
+        `take_counted_at_end` then says how far each session's facts were counted.
+        """
+        if (inbox := self.inbox) is None:
+            return []
+        self._counted_at_end, self._refused_before = inbox.list_counted(), self.refused_facts
+        self.inbox = None
+        return inbox.list_own_counted()
 
     def take_counted_at_end(self) -> dict[int, int]:
         counted, self._counted_at_end = self._counted_at_end, {}
@@ -305,6 +310,7 @@ class DetectionSession:
 
     def _count_due_items(self, *, is_last: bool = False) -> None:
         if self._master.inbox is not None:
+            self._master.inbox.has_peers = self._has_peers
             delay_s = REORDER_S if self._has_peers and not is_last else 0.0
             for item in self._master.inbox.take_due(self._now, self._at, delay_s):
                 if self._master.admit(item.token):
@@ -405,6 +411,8 @@ class DetectionSession:
         self._has_peers, self._is_restricted = poll.has_peers, poll.is_restricted
         outbox, now = self._outbox, self._now
         self._continue_takeover()
+        if self._master.inbox is not None:
+            self._master.inbox.forget_own(poll.own_durable)
         if (
             self._unanswered_since is not None
             and now - self._unanswered_since >= MASTER_WAIT_S - REPORT_INTERVAL_S
@@ -530,8 +538,8 @@ class DetectionSession:
     def _save(self, release: list[str]) -> messages.Saved:
         if self._master.inbox is not None:
             self._count_due_items(is_last=SHARED in release)
-        if SHARED in release:
-            self._master.resign()
+        if SHARED in release and (items := self._master.resign()):
+            self._outbox.add_counted(items)
         rows, has_more = self._core.take_checkpoints(release, MAX_SAVED_BYTES)
         for name in () if has_more else release:
             self._core.forget(name)
