@@ -407,6 +407,25 @@ def test_a_master_that_was_cut_off_reports_its_own_facts_and_each_counts_once(
     assert simulate(tmp_path, scene) == alerts
 
 
+def test_a_master_that_was_cut_off_names_the_own_facts_that_it_could_not_keep(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("garrison.correlation.inbox.MAX_REPEATED", 1)
+
+    async def scene(cluster: Cluster) -> None:
+        former = get_master(cluster)
+        await probe(cluster, former, 2)  # these get a copy, so they are no loss
+        cut_off(cluster, former.name)
+        await probe(cluster, former, 3)
+        await asyncio.sleep(9)
+        cut_off(cluster)
+        await asyncio.sleep(10)
+        (problem,) = former.service.list_problems()
+        assert problem.startswith("2 events were counted on this node alone")
+
+    simulate(tmp_path, scene)
+
+
 def test_workers_that_leave_without_agents_cause_no_report(tmp_path: Path) -> None:
     async def scene(cluster: Cluster) -> None:
         await refuse_at(cluster, cluster.nodes["n1"], 1)

@@ -101,7 +101,9 @@ class Inbox:
         self._opens_at = opens_at
         self._waiting: list[tuple[float, int, int, Item]] = []
         self._size = self._own_number = self._taken = 0
-        self._own_counted: deque[tuple[int, Item]] = deque(maxlen=MAX_REPEATED)
+        self._own_counted: deque[tuple[int, Item]] = deque()
+        self._own_dropped: deque[int] = deque()
+        """The numbers of the own items beyond MAX_REPEATED that are not durable yet."""
         self._reporters: dict[int, _Reporter] = {}
         self._restricted: dict[str, _RestrictedNode] = {}
         self._budgets = RateLimit(burst=RESTRICTED_BURST, per_s=RESTRICTED_PER_S)
@@ -119,6 +121,12 @@ class Inbox:
         """Forget the master's own items before this number of `list_counted`, because a backup node has them."""
         while self._own_counted and self._own_counted[0][0] < durable:
             self._own_counted.popleft()
+        while self._own_dropped and self._own_dropped[0] < durable:
+            self._own_dropped.popleft()
+
+    def count_own_dropped(self) -> int:
+        """Return the number of own items that are not durable, and that `list_own_counted` has no room for."""
+        return len(self._own_dropped)
 
     def list_own_counted(self) -> list[Item]:
         """Return the master's own items that it has counted, and that the next master may lack."""
@@ -230,6 +238,8 @@ class Inbox:
                 return
             if heapq.heappop(waiting)[1] == OWN_SESSION and self.has_peers:
                 self._own_counted.append((self._taken, item))
+                if len(self._own_counted) > MAX_REPEATED:
+                    self._own_dropped.append(self._own_counted.popleft()[0])
             self._size -= item.size
             self._taken += 1
             yield item

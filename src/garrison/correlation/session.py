@@ -150,16 +150,16 @@ class _MasterCounting:
         self._core.note_shared_token(token)
         return True
 
-    def resign(self) -> list[Item]:
-        """Stop counting, and return the own items that no other node may have, as after a partition.
+    def resign(self, outbox: Outbox) -> None:
+        """Stop counting, and give `outbox` the own items that no other node may have, as after a partition.
 
         `take_counted_at_end` then says how far each session's facts were counted.
         """
-        if (inbox := self.inbox) is None:
-            return []
-        self._counted_at_end, self._refused_before = inbox.list_counted(), self.refused_facts
-        self.inbox = None
-        return inbox.list_own_counted()
+        if self.inbox is not None:
+            self._counted_at_end, self._refused_before = self.inbox.list_counted(), self.refused_facts
+            outbox.add_counted(self.inbox.list_own_counted())
+            outbox.dropped += self.inbox.count_own_dropped()
+            self.inbox = None
 
     def take_counted_at_end(self) -> dict[int, int]:
         counted, self._counted_at_end = self._counted_at_end, {}
@@ -538,8 +538,8 @@ class DetectionSession:
     def _save(self, release: list[str]) -> messages.Saved:
         if self._master.inbox is not None:
             self._count_due_items(is_last=SHARED in release)
-        if SHARED in release and (items := self._master.resign()):
-            self._outbox.add_counted(items)
+        if SHARED in release:
+            self._master.resign(self._outbox)
         rows, has_more = self._core.take_checkpoints(release, MAX_SAVED_BYTES)
         for name in () if has_more else release:
             self._core.forget(name)
