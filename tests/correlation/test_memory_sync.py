@@ -407,10 +407,54 @@ def test_a_master_that_was_cut_off_reports_its_own_facts_and_each_counts_once(
     assert simulate(tmp_path, scene) == alerts
 
 
-def test_a_master_that_was_cut_off_names_the_own_facts_that_it_could_not_keep(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("last", "alerts"), [(1, []), (2, [SPRAY])])
+def test_silent_workers_do_not_make_the_facts_of_a_former_master_count_twice(
+    tmp_path: Path, last: int, alerts: list[int]
 ) -> None:
-    monkeypatch.setattr("garrison.correlation.inbox.MAX_REPEATED", 1)
+    async def scene(cluster: Cluster) -> None:
+        former = get_master(cluster)
+        await probe(cluster, former, 1)
+        cut_off(cluster, former.name, "w2", "w3")
+        await probe(cluster, former, 3)
+        await asyncio.sleep(9)
+        assert get_master(cluster) is not former
+        cut_off(cluster)
+        await asyncio.sleep(15)
+        await probe(cluster, get_master(cluster), last)
+
+    assert simulate(tmp_path, scene, ["w1", "w2", "w3"]) == alerts
+
+
+@pytest.mark.parametrize(("last", "alerts"), [(1, []), (2, [SPRAY])])
+@pytest.mark.parametrize("is_cut_off", [False, True])
+def test_a_master_that_stops_keeps_its_own_facts_only_without_a_copy(
+    tmp_path: Path, is_cut_off: bool, last: int, alerts: list[int]
+) -> None:
+    async def scene(cluster: Cluster) -> None:
+        former = get_master(cluster)
+        await probe(cluster, former, 1)
+        if is_cut_off:
+            cut_off(cluster, former.name)
+        line = Line(0, "002", REFUSED.text.replace("refused", "probed")).to_arrival(former.get_time())
+        cluster.run_on(former, former.pipeline.submit_agentless_events, [line] * 3)
+        await asyncio.sleep(0.5)  # its lease lasts longer
+        former.stop()
+        await asyncio.sleep(15)
+        kill(cluster, former.name)
+        assert (tmp_path / former.name / "unreported").exists() == is_cut_off
+        cut_off(cluster)
+        cluster.start_node(former.name)
+        await asyncio.sleep(15)
+        await probe(cluster, get_master(cluster), last)
+
+    assert simulate(tmp_path, scene) == alerts
+
+
+@pytest.mark.parametrize(("limit", "room_for_one"), [("MAX_REPEATED", 1), ("MAX_OUTBOX_BYTES", 2_000)])
+def test_a_master_that_was_cut_off_names_the_own_facts_that_it_could_not_keep(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, room_for_one: int
+) -> None:
+    monkeypatch.setattr(f"garrison.correlation.inbox.{limit}", room_for_one)
 
     async def scene(cluster: Cluster) -> None:
         former = get_master(cluster)

@@ -139,7 +139,7 @@ class Node:
         self.files = AlertFiles(cluster.record_verdict, cluster.histories.setdefault(name, []))
         self.pipeline = self.make_pipeline(self.files)
         self.service = service = CorrelationService(
-            link, view, self.pipeline, self.store, clock, self._entropy
+            link, view, self.pipeline, self.store, clock, self._entropy, cluster.folder / name / "unreported"
         )
         Dispatcher(link, self.lease, clock).add(service, service.memory)
         view.notify_of_changes(service)

@@ -100,10 +100,10 @@ class Inbox:
         """True if another node could become the master. The inbox then keeps its own items until they are durable."""
         self._opens_at = opens_at
         self._waiting: list[tuple[float, int, int, Item]] = []
-        self._size = self._own_number = self._taken = 0
+        self._size = self._own_number = self._taken = self._own_counted_size = 0
         self._own_counted: deque[tuple[int, Item]] = deque()
         self._own_dropped: deque[int] = deque()
-        """The numbers of the own items beyond MAX_REPEATED that are not durable yet."""
+        """The numbers of the own items beyond MAX_REPEATED or MAX_OUTBOX_BYTES that are not durable yet."""
         self._reporters: dict[int, _Reporter] = {}
         self._restricted: dict[str, _RestrictedNode] = {}
         self._budgets = RateLimit(burst=RESTRICTED_BURST, per_s=RESTRICTED_PER_S)
@@ -120,9 +120,20 @@ class Inbox:
     def forget_own(self, durable: int) -> None:
         """Forget the master's own items before this number of `list_counted`, because a backup node has them."""
         while self._own_counted and self._own_counted[0][0] < durable:
-            self._own_counted.popleft()
+            self._pop_own()
         while self._own_dropped and self._own_dropped[0] < durable:
             self._own_dropped.popleft()
+
+    def _keep_own(self, item: Item) -> None:
+        self._own_counted.append((self._taken, item))
+        self._own_counted_size += item.size
+        while len(self._own_counted) > MAX_REPEATED or self._own_counted_size > MAX_OUTBOX_BYTES:
+            self._own_dropped.append(self._pop_own())
+
+    def _pop_own(self) -> int:
+        number, item = self._own_counted.popleft()
+        self._own_counted_size -= item.size
+        return number
 
     def count_own_dropped(self) -> int:
         """Return the number of own items that are not durable, and that `list_own_counted` has no room for."""
@@ -237,9 +248,7 @@ class Inbox:
             if delay_s and not is_due:
                 return
             if heapq.heappop(waiting)[1] == OWN_SESSION and self.has_peers:
-                self._own_counted.append((self._taken, item))
-                if len(self._own_counted) > MAX_REPEATED:
-                    self._own_dropped.append(self._own_counted.popleft()[0])
+                self._keep_own(item)
             self._size -= item.size
             self._taken += 1
             yield item

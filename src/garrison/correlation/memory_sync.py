@@ -304,8 +304,7 @@ class MemorySync:
                     self._report_incomplete(chain)
                 elif awaited:
                     self._awaited |= dict.fromkeys(awaited, chain.claimed_at)
-                elif scope == SHARED:
-                    chain.takes_only_copies = True
+                chain.takes_only_copies = scope == SHARED and not awaited and loaded >= _rank(newest)
                 unread = {
                     node for node, heads in offers.items() if scope in heads and chain.lacks(heads[scope])
                 }

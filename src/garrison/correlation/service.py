@@ -211,10 +211,14 @@ class CorrelationService:
         while self._clock.monotonic() < deadline and polled.is_waiting and not polled.is_alone:
             await self._clock.sleep(MIN_POLL_S)
             polled = await self._poll()
-        is_stored = not (polled.is_waiting or polled.is_alone) or await self._store_unreported_facts()
+        has_unreported, was_master = polled.is_waiting or polled.is_alone, SHARED in self.memory.owned
         await self.memory.save([SHARED])
+        # A master may be cut off without knowing it. Its own facts go to the disk first, because the copy may hang.
+        is_stored = not (has_unreported or was_master) or await self._store_unreported_facts()
         await self.memory.save()
-        await self.memory.copy()
+        is_copied = await self.memory.copy() and bool(self._view.list_peers()) and not self.memory.store_error
+        if was_master and is_copied and not has_unreported:
+            await self._delete_unreported_facts()
         if self._clock.monotonic() - self._reported_at < LAST_RECEIPTS_S:
             await self._clock.sleep(LAST_RECEIPTS_S)
         return is_stored and not self.memory.store_error
@@ -245,8 +249,12 @@ class CorrelationService:
             return
         except (OSError, PeerError):
             self._lost_files += 1
-        with suppress(OSError):  # the master drops a repeated fact
-            await asyncio.to_thread(self._unreported.unlink)
+        await self._delete_unreported_facts()
+
+    async def _delete_unreported_facts(self) -> None:
+        if self._unreported is not None:
+            with suppress(OSError):  # the master drops a repeated fact
+                await asyncio.to_thread(self._unreported.unlink)
 
     # -- polling
 
