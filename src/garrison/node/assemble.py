@@ -128,9 +128,10 @@ class Node:
             api_problems=lambda: self.api.list_problems() if self.api is not None else [],
         )
         deps = self._command_dependencies()
+        self.audit_log = AuditLog(data.link, entropy, clock)
         self.audit: AuditCommands = AuditCommands(
             deps,
-            AuditLog(data.link, entropy),
+            self.audit_log,
             events.audit,
             clock,
             [

@@ -319,6 +319,7 @@ async def _start_periodic_tasks_and_servers(
         "indicator updates": node.features.indicators.updates.run,
         "look backs": node.features.indicators.look_backs.run,
         "upgrades": node.upgrades.run,
+        "journal of changes": node.audit_log.run,
         "incidents": node.features.incidents.run,
         "incident records": node.features.incident_records.run,
         "drain": node.duties.draining.run,

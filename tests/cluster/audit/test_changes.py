@@ -24,12 +24,13 @@ from garrison.cluster.audit.changes import (
 )
 from garrison.cluster.audit.commands import AuditCommands
 from garrison.cluster.audit.entries import describe_command_for_audit_log
-from garrison.cluster.audit.store import AuditLog
+from garrison.cluster.audit.store import TRIM_INTERVAL_S, AuditLog
 from garrison.cluster.rpc.groups import AddGroup
 from garrison.cluster.rpc.status import ListChanges
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import PeerError, Refused
 from garrison.core.rpc import Acknowledged, decode_request, get_response_type
+from garrison.core.tasks import Stop, start_task
 from tests.support.audit import AuditLab
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_coordination import Hub
@@ -112,7 +113,7 @@ def test_audit_entry_keys_sort_by_time_and_the_oldest_beyond_the_limit_are_prune
 def test_audit_write_is_not_duplicated_on_retry_and_returns_false_if_nats_is_down() -> None:
     async def scene() -> None:
         hub = Hub()
-        journal = AuditLog(hub.link("m1"), SeededEntropy())
+        journal = AuditLog(hub.link("m1"), SeededEntropy(), FakeClock())
         hub.lose_answers("m1", 1)
         assert await journal.record_change(CHANGE) and await journal.read() == [CHANGE]
         bucket = await hub.link("m1").open_bucket(BUCKET)
@@ -124,24 +125,41 @@ def test_audit_write_is_not_duplicated_on_retry_and_returns_false_if_nats_is_dow
     asyncio.run(scene())
 
 
-def test_writing_an_audit_entry_prunes_the_log_to_its_maximum_entry_count() -> None:
+def test_changes_do_not_wait_for_a_full_journal_and_each_old_entry_is_dropped_once(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    caplog.set_level("INFO")
+
     async def scene() -> None:
-        hub = Hub()
+        hub, clock, stop = Hub(), FakeClock(), Stop()
         bucket = await hub.link("m1").open_bucket(BUCKET)
         for number in range(MAX_JOURNAL_ENTRIES + 20):
             await bucket.put(f"{number:017d}-00", encode_audit_entry(CHANGE))
-        journal = AuditLog(hub.link("m1"), SeededEntropy())
-        await journal.record_change(CHANGE)
+        journal = AuditLog(hub.link("m1"), SeededEntropy(), clock)
+        await asyncio.gather(*(journal.record_change(CHANGE) for _ in range(10)))
+        assert len(await bucket.list_entries()) == MAX_JOURNAL_ENTRIES + 30
+        running = start_task(journal.run(stop), name="journal")
+        await clock.advance(1)
         assert len(await bucket.list_entries()) == MAX_JOURNAL_ENTRIES
+        await journal.record_change(CHANGE)
+        await clock.advance(1)
+        assert len(await bucket.list_entries()) == MAX_JOURNAL_ENTRIES + 1
+        await clock.advance(TRIM_INTERVAL_S)
+        assert len(await bucket.list_entries()) == MAX_JOURNAL_ENTRIES
+        stop.set()
+        await running
 
     asyncio.run(scene())
+    assert caplog.text.count("The journal is full") == 31
 
 
 def test_audit_entry_records_the_calling_user_and_failed_commands_are_not_logged() -> None:
     async def scene() -> None:
         deps = dependencies(Hub().link("m1"), SimpleNamespace(get_holder=lambda: "m1"))
         audit = AuditLab()
-        commands = AuditCommands(deps, AuditLog(deps.link, SeededEntropy()), audit.recorder, FakeClock())
+        commands = AuditCommands(
+            deps, AuditLog(deps.link, SeededEntropy(), FakeClock()), audit.recorder, FakeClock()
+        )
         deps.dispatcher.add(commands, OneGroup())
         await commands.run_and_audit(AddGroup("web", asked_by="root"), "ann")
         with pytest.raises(Refused):

@@ -19,7 +19,7 @@ BUCKET = "journal"
 MAX_JOURNAL_ENTRIES = 1_000
 """Maximum number of entries in the audit journal.
 
-When the journal is full, the node that adds an entry deletes the oldest entries and writes them to its log.
+When the journal is full, the node that adds an entry soon deletes the oldest entries and writes them to its log.
 """
 
 MAX_DESCRIPTION_CHARS = 300
