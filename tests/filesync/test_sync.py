@@ -15,7 +15,7 @@ import pytest
 from garrison.core.errors import CoordinationError, Refused
 from garrison.core.tasks import Stop, start_task
 from garrison.filesync import change_store, manifest, precondition, versions
-from garrison.filesync.local_store import compute_digest_and_size
+from garrison.filesync.local_store import LocalStore, compute_digest_and_size
 from garrison.filesync.manifest import Step
 from garrison.filesync.sync import SharedFiles
 from garrison.filesync.versions import ChangeStamp, FileVersion, encode_version
@@ -282,6 +282,27 @@ async def acted(node: Node, work: Coroutine[None, None, None]) -> None:
 
     await until(is_done)
     await task
+
+
+def test_callers_that_wait_share_one_round_that_begins_after_their_call(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scans, scan_files = list[LocalStore](), LocalStore.scan_files
+
+    def count_scan(disk: LocalStore) -> object:
+        scans.append(disk)
+        if len(scans) == 2:
+            raise OSError("a failed round serves no other caller")
+        return scan_files(disk)
+
+    async def scene() -> None:
+        _, master, _ = cluster(tmp_path)
+        monkeypatch.setattr(LocalStore, "scan_files", count_scan)
+        calls = (master.files.run_sync_round() for _ in range(20))
+        results = await asyncio.gather(*calls, return_exceptions=True)
+        assert len(scans) == 3 and [place for place, error in enumerate(results) if error] == [1]
+
+    asyncio.run(scene())
 
 
 def test_group_created_on_the_master_is_replicated_to_workers(

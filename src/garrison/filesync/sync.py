@@ -147,6 +147,7 @@ class SharedFiles:
         self._log = ClusterAdapter(link.node_name, "Integrity sync")
         self._wake = asyncio.Event()
         self._lock = asyncio.Lock()
+        self._begun_rounds = self._finished_round = 0
         self._compared = asyncio.Event()
         self._listeners: list[Callable[[str], None]] = []
         self._disk = LocalStore(root)
@@ -200,22 +201,33 @@ class SharedFiles:
             await task_set.cancel_all()
 
     async def run_sync_round(self) -> None:
-        """Compare the disk with the manifest once, and apply the differences."""
+        """Return once a round that began after this call has compared the disk with the manifest, and applied that.
+
+        Callers that wait at the same time share one round. A round reads all files, so with one for each caller, the
+        queue of a busy master would grow until every change times out.
+        """
+        begun_before = self._begun_rounds
         async with self._lock:
-            started, self._write_errors.current_round = self._clock.now(), {}
-            local = await asyncio.to_thread(self._disk.scan_files)
-            if self.is_master():
-                local = await self.generated.add_missing_agent_confs(local)
-                local = await self.generated.enforce_ar_conf(local, self.response_table)
-            self._debouncer.detect_edits(local, self._clock.monotonic())
-            if not self.manifest.is_caught_up or not self.is_connected() or self._may_resume_as_master():
-                self._write_errors.last_round |= self._write_errors.current_round
-                await self._refresh_group_files_served_to_agents(
-                    local, lambda group: not self._is_group_incomplete(group)
-                )
-            elif self.is_master() or self.manifest.is_version_complete():
-                await self._plan_and_apply_sync_steps(started, local)
-            self._compared.set()
+            if self._finished_round <= begun_before:
+                self._begun_rounds += 1
+                await self._compare_and_apply()
+                self._finished_round = self._begun_rounds
+
+    async def _compare_and_apply(self) -> None:
+        started, self._write_errors.current_round = self._clock.now(), {}
+        local = await asyncio.to_thread(self._disk.scan_files)
+        if self.is_master():
+            local = await self.generated.add_missing_agent_confs(local)
+            local = await self.generated.enforce_ar_conf(local, self.response_table)
+        self._debouncer.detect_edits(local, self._clock.monotonic())
+        if not self.manifest.is_caught_up or not self.is_connected() or self._may_resume_as_master():
+            self._write_errors.last_round |= self._write_errors.current_round
+            await self._refresh_group_files_served_to_agents(
+                local, lambda group: not self._is_group_incomplete(group)
+            )
+        elif self.is_master() or self.manifest.is_version_complete():
+            await self._plan_and_apply_sync_steps(started, local)
+        self._compared.set()
 
     async def wait_for_file(self, path: str, is_expected_digest: Callable[[str | None], bool]) -> None:
         """Wait up to ARRIVAL_TIMEOUT_S until a change of a shared file has reached this node.
