@@ -215,6 +215,7 @@ class CorrelationService:
         await self.memory.save([SHARED])
         # A master may be cut off without knowing it. Its own facts go to the disk first, because the copy may hang.
         is_stored = not (has_unreported or was_master) or await self._store_unreported_facts()
+        await self._poll()  # logs the facts that were too many to keep
         await self.memory.save()
         is_copied = await self.memory.copy() and bool(self._view.list_peers()) and not self.memory.store_error
         if was_master and is_copied and not has_unreported:
@@ -399,7 +400,8 @@ class CorrelationService:
         for kind, total in totals.items():
             if (increase := total - self._totals.get(kind, 0)) > 0:
                 count, lost_at = self._losses.get(kind, (0, now))
-                if not count or now - lost_at > PROBLEM_SHOWN_S:
+                # After the end of a node, only its log can name a loss.
+                if not count or now - lost_at > PROBLEM_SHOWN_S or self._is_ending:
                     count = 0
                     log.warning("%s", LOSSES[kind].format(increase))
                 self._losses[kind] = (count + increase, now)
