@@ -7,7 +7,8 @@ import gzip
 import os
 from datetime import date
 from pathlib import Path
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, cast
 
 import pytest
 
@@ -72,8 +73,16 @@ class Pair:
         await self.client.copy_tail()
         return times_of(self.held, owner=KEY)
 
+    def notice_restart(self) -> None:
+        self.copy.node = cast(Any, SimpleNamespace(instance="the next run", alerts_deleted_until=0))
+
     def list_mirrored_files(self) -> list[Path]:
         return list(self.copy.store.mirror.glob("alerts/*/*/*"))
+
+
+def compress(path: Path) -> None:
+    path.with_suffix(".json.gz").write_bytes(gzip.compress(path.read_bytes()))
+    path.unlink()
 
 
 @played
@@ -139,11 +148,11 @@ async def test_file_that_was_compressed_before_the_copy_had_its_end_is_fetched_i
     path = write_alerts(pair.own, times[0])
     await pair.catch_up()
     write_alerts(pair.own, *times[1:])
-    path.with_suffix(".json.gz").write_bytes(gzip.compress(path.read_bytes()))
-    path.unlink()
+    compress(path)
     write_alerts(pair.own, NOON + DAY_S)
     assert await pair.catch_up() == [*times, NOON + DAY_S]
     assert sorted(file.suffix for file in pair.list_mirrored_files()) == [".gz", ".json"]
+    assert not pair.copy.store.diverged.exists()
 
 
 @pytest.mark.parametrize("new_alerts", [0, 5])
@@ -165,6 +174,46 @@ async def test_alerts_that_a_power_failure_cut_off_are_set_aside_and_not_overwri
     await pair.client.return_lost_alerts()
     assert sorted(times_of(pair.own)) == sorted(await pair.catch_up()) == [NOON, NOON + 1, NOON + 2, *later]
     assert not pair.copy.info.lost_until
+
+
+@pytest.mark.parametrize(
+    ("new_alerts", "packed"), [(0, "by the node"), (5, "by the node"), (0, "in the copy")]
+)
+@played
+async def test_a_snapshot_loses_no_alert_behind_a_compressed_file(
+    tmp_path: Path, new_alerts: int, packed: str
+) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
+    await pair.catch_up()
+    if packed == "in the copy":
+        compress(*pair.list_mirrored_files())
+    former = [file.read_bytes() for file in pair.list_mirrored_files()]
+    path.write_bytes(path.read_bytes().splitlines(keepends=True)[0])
+    later = [NOON + 10 + second for second in range(new_alerts)]
+    for at in later:
+        write_alerts(pair.own, at)
+    if packed == "by the node":
+        compress(path)
+    pair.notice_restart()
+    await pair.catch_up()
+    assert [file.read_bytes() for file in pair.copy.store.diverged.glob("*")] == former
+    await pair.client.return_lost_alerts()
+    assert sorted(times_of(pair.own)) == [NOON, NOON + 1, NOON + 2, *later]
+
+
+@played
+async def test_a_snapshot_loses_no_alert_if_the_file_has_its_former_size_again(tmp_path: Path) -> None:
+    pair = Pair(tmp_path)
+    write_alerts(pair.own, NOON)
+    path = write_alerts(pair.own, NOON + 1, log=b"before")
+    former = path.read_bytes()
+    await pair.catch_up()
+    path.write_bytes(former.replace(b"before", b"behind"))
+    pair.notice_restart()
+    await pair.catch_up()
+    assert [file.read_bytes() for file in pair.copy.store.diverged.glob("*")] == [former]
+    assert pair.list_mirrored_files()[0].read_bytes() == path.read_bytes()
 
 
 @pytest.mark.parametrize("loss", ["deleted", "shortened", "unsealed"])

@@ -11,9 +11,11 @@ logs/history/copies/KEY/diverged/          files and segments with alerts that t
 from __future__ import annotations
 
 import fcntl
+import gzip
 import logging
 import os
 import shutil
+import zlib
 from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
@@ -23,7 +25,7 @@ from garrison.coordination.identity.history_info import FOREVER, CopyInfo
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.files import make_folder, sync_folder, write_atomic
 from garrison.core.rpc import decode, encode
-from garrison.history.copies.rpc import OpenFile, OutputPosition
+from garrison.history.copies.rpc import OVERLAP_BYTES, OpenFile, OutputPosition
 from garrison.history.folder_store import (
     FILE_MODE,
     FOLDER_MODE,
@@ -129,25 +131,25 @@ class CopyStore:
     # -- alert files
 
     def find_resume_offset(self, file: OpenFile) -> int | None:
-        """Return the number of bytes of `file` that the mirror has, or None if it has them all.
+        """Return the number of bytes of `file` that the mirror has, or None if it has the whole compressed file.
 
-        A mirrored file that is longer than `file`, or is another file, is set aside.
+        A mirrored file that is longer than `file`, or is another file, is set aside. An equal size proves nothing,
+        because a node that went back may have written as much again. So the caller compares the last bytes.
         """
         path = self.mirror / file.path
         size_bytes = _read_size(path)
         if not (size_bytes or _read_size(packed := path.with_name(path.name + GZIP_SUFFIX))):
             return _read_size(path.with_suffix(_PARTIAL_SUFFIX)) if file.packed_bytes else 0
         mirrored = read_log_file_metadata(path if size_bytes else packed)
-        if mirrored.size_bytes and mirrored.source != file.source:
+        # gzip stores a size modulo 4 GiB.
+        had_bytes = mirrored.size_bytes % 2**32 if file.packed_bytes else size_bytes or mirrored.size_bytes
+        if (mirrored.size_bytes and mirrored.source != file.source) or had_bytes > file.size_bytes:
             self.set_aside(file)
             return 0
         if file.packed_bytes:
-            is_whole = mirrored.size_bytes % 2**32 == file.size_bytes and mirrored.source == file.source
+            is_whole = had_bytes == file.size_bytes and mirrored.source == file.source
             return None if is_whole else _read_size(path.with_suffix(_PARTIAL_SUFFIX))
-        if size_bytes > file.size_bytes:
-            self.set_aside(file)
-            return 0
-        return None if size_bytes == file.size_bytes else size_bytes
+        return size_bytes
 
     def has_exactly(self, file: OpenFile) -> bool:
         """Return True if the uncompressed mirrored file has the size of `file`."""
@@ -157,6 +159,7 @@ class CopyStore:
         """Write `data` durably at `offset`, and return True.
 
         The mirror must already have its first `overlap_bytes`. If they differ, set the file aside and return False.
+        The same happens if a whole compressed file lacks the last bytes of the uncompressed one that it would replace.
         """
         plain = self.mirror / file.path
         path = plain.with_suffix(_PARTIAL_SUFFIX) if file.packed_bytes else plain
@@ -170,9 +173,11 @@ class CopyStore:
                 mirrored.write(memoryview(data)[overlap_bytes:])
                 mirrored.flush()
                 os.fdatasync(descriptor)
+        if is_packed := is_continuation and offset + len(data) == file.packed_bytes:
+            is_continuation = _continues(path, plain)
         if not is_continuation:
             self.set_aside(file)
-        elif offset + len(data) == file.packed_bytes:
+        elif is_packed:
             path.replace(plain.with_name(plain.name + GZIP_SUFFIX))
             plain.unlink(missing_ok=True)
         elif not offset:
@@ -289,6 +294,20 @@ class CopyStore:
         """Return the room that the mirrored and the diverged files take. Each counts as at least one block."""
         paths = (*self.mirror.glob("alerts/*/*/*"), *self.diverged.glob("*"))
         return sum(max(_read_size(path), 4096) for path in paths)
+
+
+def _continues(packed: Path, plain: Path) -> bool:
+    """Return True if `packed` has the last bytes of `plain` at the same offset, or if `plain` has none."""
+    if not (size_bytes := _read_size(plain)):
+        return True
+    begin = max(0, size_bytes - OVERLAP_BYTES)
+    with gzip.open(packed) as later, plain.open("rb") as earlier:
+        earlier.seek(begin)
+        try:
+            later.seek(begin)
+            return later.read(size_bytes - begin) == earlier.read()
+        except (EOFError, zlib.error, gzip.BadGzipFile):
+            return False
 
 
 def _read_size(path: Path) -> int:
