@@ -81,6 +81,13 @@ def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm() -> None:
 
 
 @pytest.mark.long
+def test_a_search_is_partial_while_a_worker_does_not_know_that_its_master_went_back() -> None:
+    told: list[str] = []
+    simulate(1705, say=told.append)
+    assert "fault: ['m1'] go back" in told
+
+
+@pytest.mark.long
 def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write() -> None:
     told: list[str] = []
     simulate(690, say=told.append)

@@ -282,13 +282,12 @@ class HistoryCopies:
 
     def plan_coverage(self) -> Coverage:
         """Return the copies that a search may read, and the records that it cannot find."""
-        cluster = self._map_cluster()
-        coverage = plan_coverage(
-            cluster, self._find_gaps(cluster), is_cut_off=not self._sees_cluster(), at=self._get_time()
+        cluster, is_cut_off = self._map_cluster(), not self._sees_cluster()
+        return msgspec.structs.replace(
+            plan_coverage(cluster, self._find_gaps(cluster), is_cut_off=is_cut_off, at=self._get_time()),
+            without_node_list=(self._name,) if self._deps.lacks_node_list() else (),
+            unseen=tuple(name for name in cluster.live if is_cut_off and name != self._name),
         )
-        if self._deps.lacks_node_list():
-            return msgspec.structs.replace(coverage, without_node_list=(self._name,))
-        return coverage
 
     def describe_state(self) -> tuple[list[str], list[str]]:
         """Return the problems and the notices for this node's status, each in the form "problem: remedy"."""

@@ -208,6 +208,7 @@ class ClusterSearch:
             raise next(iter(failures.values()))
         faults = {node: [message] for node, message in errors.items()}
         reasons = self._coverage.list_missing(period.kind, period.since, period.until)
+        reasons += self._coverage.list_unseen_nodes(failures)
         if self._read_coverage is not None:
             reasons += (await self._read_coverage()).list_started_nodes(self._coverage)
         for node, reason in dict.fromkeys(reasons):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from msgspec import Struct
 
 from garrison.coordination.identity.history_info import CopyInfo
@@ -12,6 +14,7 @@ from garrison.history.segments import Kind
 MAX_CLOCK_OFFSET_S = 30.0
 """A node whose entry is this far from the present has another time. An entry itself is up to ten seconds old."""
 _JUST_STARTED = "it has just started, and may lack records of its copy: try again in some seconds"
+_UNSEEN = "the asked node was just cut off, and may not know of its restart: try again in some seconds"
 _NO_NODE_LIST = "it does not know the other nodes until it reaches the cluster engine"
 
 
@@ -78,6 +81,12 @@ class Coverage(Struct, frozen=True):
     """The `instance` of each live node. The other members say nothing about a later one."""
     without_node_list: tuple[str, ...] = ()
     """The asked node, if it does not know which other nodes exist."""
+    unseen: tuple[str, ...] = ()
+    """The other live nodes, while the asked node is cut off. Its entries of them may be those of an earlier run."""
+
+    def list_unseen_nodes(self, failed: Collection[str]) -> list[tuple[str, str]]:
+        """Return each unseen node that has answered all the same, with the reason why it may lack records."""
+        return [(node, _UNSEEN) for node in self.unseen if node not in failed]
 
     def list_started_nodes(self, earlier: Coverage) -> list[tuple[str, str]]:
         """Return each node that has started since `earlier`, with the reason why it may lack records."""
