@@ -470,9 +470,13 @@ def test_a_master_that_was_cut_off_names_the_own_facts_that_it_could_not_keep(
     simulate(tmp_path, scene)
 
 
-@pytest.mark.parametrize("has_lost_before", [False, True])
-def test_a_master_that_stops_logs_the_own_facts_that_it_could_not_keep(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, has_lost_before: bool
+@pytest.mark.parametrize(("is_cut_off", "has_lost_before"), [(True, False), (True, True), (False, False)])
+def test_a_master_that_stops_logs_only_the_own_facts_that_it_could_neither_keep_nor_copy(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    is_cut_off: bool,
+    has_lost_before: bool,
 ) -> None:
     monkeypatch.setattr("garrison.correlation.inbox.MAX_REPEATED", 1)
 
@@ -481,7 +485,8 @@ def test_a_master_that_stops_logs_the_own_facts_that_it_could_not_keep(
         await probe(cluster, former, 1)
         if has_lost_before:  # a running node logs each kind of loss only once in an hour
             former.service._losses["dropped_facts"] = (7, former.service._clock.monotonic())
-        cut_off(cluster, former.name)
+        if is_cut_off:
+            cut_off(cluster, former.name)
         line = Line(0, "002", REFUSED.text.replace("refused", "probed")).to_arrival(former.get_time())
         cluster.run_on(former, former.pipeline.submit_agentless_events, [line] * 3)
         await asyncio.sleep(0.5)  # its lease lasts longer
@@ -489,7 +494,8 @@ def test_a_master_that_stops_logs_the_own_facts_that_it_could_not_keep(
         await asyncio.sleep(15)
 
     simulate(tmp_path, scene)
-    assert caplog.text.count("2 events were counted on this node alone") == 1
+    assert caplog.text.count("2 events were counted on this node alone") == is_cut_off
+    assert is_cut_off or "The master does not answer" not in caplog.text
 
 
 def test_workers_that_leave_without_agents_cause_no_report(tmp_path: Path) -> None:

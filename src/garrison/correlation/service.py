@@ -215,11 +215,12 @@ class CorrelationService:
         await self.memory.save([SHARED])
         # A master may be cut off without knowing it. Its own facts go to the disk first, because the copy may hang.
         is_stored = not (has_unreported or was_master) or await self._store_unreported_facts()
-        await self._poll()  # logs the facts that were too many to keep
         await self.memory.save()
         is_copied = await self.memory.copy() and bool(self._view.list_peers()) and not self.memory.store_error
         if was_master and is_copied and not has_unreported:
             await self._delete_unreported_facts()
+        elif was_master:
+            await self._poll()  # logs the facts that were too many to keep
         if self._clock.monotonic() - self._reported_at < LAST_RECEIPTS_S:
             await self._clock.sleep(LAST_RECEIPTS_S)
         return is_stored and not self.memory.store_error
@@ -266,7 +267,7 @@ class CorrelationService:
             polled = await self._session.execute(
                 Poll(has_peers, self._view.is_restricted(), not self._busy["report"], own_durable)
             )
-        if polled.is_alone and not self._is_alone:
+        if polled.is_alone and not self._is_alone and not self._is_ending:  # a master that ends is alone too
             log.warning("The master does not answer, so this node counts across agents alone.")
         elif self._is_alone and not polled.is_alone:
             log.info("Counts across agents are shared again.")
