@@ -24,11 +24,11 @@ from garrison.history.copies import copy_store, mirror_client
 from garrison.history.copies.copy_store import CopyStore
 from garrison.history.copies.identity_store import FILE_NAME, read_identity
 from garrison.history.copies.mirror_client import HeldCopy, MirrorClient
-from garrison.history.copies.rpc import ReadTail
+from garrison.history.copies.rpc import OpenFile, ReadTail
 from garrison.history.copies.sealer import seal_mirror
 from garrison.history.copies.source import HistorySource
 from garrison.history.folder_store import SegmentFolder, ensure_history_root
-from garrison.history.source_logs import list_log_paths
+from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 from garrison.history.upkeep_store import close_shortened_files
 from tests.history.search.written import NOON
 from tests.history.test_copies import DirectLink
@@ -177,7 +177,7 @@ async def test_alerts_that_a_power_failure_cut_off_are_set_aside_and_not_overwri
 
 
 @pytest.mark.parametrize(
-    ("new_alerts", "packed"), [(0, "by the node"), (5, "by the node"), (0, "in the copy")]
+    ("new_alerts", "packed"), [(0, "node"), (5, "node"), (0, "copy"), (5, "node and copy")]
 )
 @played
 async def test_a_snapshot_loses_no_alert_behind_a_compressed_file(
@@ -186,14 +186,14 @@ async def test_a_snapshot_loses_no_alert_behind_a_compressed_file(
     pair = Pair(tmp_path)
     path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
     await pair.catch_up()
-    if packed == "in the copy":
+    if "copy" in packed:
         compress(*pair.list_mirrored_files())
     former = [file.read_bytes() for file in pair.list_mirrored_files()]
     path.write_bytes(path.read_bytes().splitlines(keepends=True)[0])
     later = [NOON + 10 + second for second in range(new_alerts)]
     for at in later:
         write_alerts(pair.own, at)
-    if packed == "by the node":
+    if "node" in packed:
         compress(path)
     pair.notice_restart()
     await pair.catch_up()
@@ -214,6 +214,31 @@ async def test_a_snapshot_loses_no_alert_if_the_file_has_its_former_size_again(t
     await pair.catch_up()
     assert [file.read_bytes() for file in pair.copy.store.diverged.glob("*")] == [former]
     assert pair.list_mirrored_files()[0].read_bytes() == path.read_bytes()
+
+
+def test_a_compressed_file_above_4_gib_is_not_taken_for_a_shorter_one(tmp_path: Path) -> None:
+    store = CopyStore(tmp_path, KEY)
+    mirrored = read_log_file_metadata(write_alerts(store.mirror, NOON))
+    wrapped_bytes = mirrored.size_bytes - 1
+    file = OpenFile(date.fromtimestamp(NOON), 0, mirrored.source, wrapped_bytes, packed_bytes=1 << 28)
+    assert store.mirror / file.path == mirrored.path
+    assert store.find_resume_offset(file) == 0 and not store.diverged.exists()
+
+
+@played
+async def test_a_holder_without_room_still_confirms_the_files_of_a_restarted_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(size_bytes: int) -> None:
+        raise StoreError("logs/history/copies", "the disk is nearly full")
+
+    pair = Pair(tmp_path)
+    write_alerts(pair.own, NOON)
+    await pair.catch_up()
+    monkeypatch.setattr(pair.client, "_require_room", refuse)
+    pair.notice_restart()
+    await pair.catch_up()
+    assert pair.copy.info.compared_run == "the next run"
 
 
 @pytest.mark.parametrize("loss", ["deleted", "shortened", "unsealed"])

@@ -46,7 +46,7 @@ PASSING = (
     "is not the master any more",
     "Error sending request: node",
     "it has just started, and may lack records of its copy",
-    "the asked node was just cut off",
+    "the asked node does not see the cluster yet",
     "The identities are not known here yet",
     "has not read the security configuration from the cluster yet",
 )

@@ -141,13 +141,16 @@ class CopyStore:
         if not (size_bytes or _read_size(packed := path.with_name(path.name + GZIP_SUFFIX))):
             return _read_size(path.with_suffix(_PARTIAL_SUFFIX)) if file.packed_bytes else 0
         mirrored = read_log_file_metadata(path if size_bytes else packed)
-        # gzip stores a size modulo 4 GiB.
-        had_bytes = mirrored.size_bytes % 2**32 if file.packed_bytes else size_bytes or mirrored.size_bytes
-        if (mirrored.size_bytes and mirrored.source != file.source) or had_bytes > file.size_bytes:
+        # gzip stores a size modulo 4 GiB, so only `write_chunk` can tell if a newly compressed file is shorter.
+        if file.packed_bytes:
+            has_diverged = mirrored.is_compressed and mirrored.size_bytes != file.size_bytes
+        else:
+            has_diverged = (size_bytes or mirrored.size_bytes) > file.size_bytes
+        if has_diverged or (mirrored.size_bytes and mirrored.source != file.source):
             self.set_aside(file)
             return 0
         if file.packed_bytes:
-            is_whole = had_bytes == file.size_bytes and mirrored.source == file.source
+            is_whole = mirrored.size_bytes % 2**32 == file.size_bytes and mirrored.source == file.source
             return None if is_whole else _read_size(path.with_suffix(_PARTIAL_SUFFIX))
         return size_bytes
 

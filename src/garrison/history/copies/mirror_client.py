@@ -275,7 +275,8 @@ class MirrorClient:
             self._record_answer()
             return Chunk(decompress_exactly(frame, length), end - begin)
 
-        await asyncio.to_thread(self._require_room, end - begin)
+        if end > offset:  # a mere comparison needs no room
+            await asyncio.to_thread(self._require_room, end - begin)
         name, length = f"the alerts of {self._node}", max(0, end - begin)
         data = await self._link.transfers.download(
             Transfer(name=name, peer=self._node, move=fetch_chunk, max_bytes=length, size_bytes=length)

@@ -14,7 +14,7 @@ from garrison.history.segments import Kind
 MAX_CLOCK_OFFSET_S = 30.0
 """A node whose entry is this far from the present has another time. An entry itself is up to ten seconds old."""
 _JUST_STARTED = "it has just started, and may lack records of its copy: try again in some seconds"
-_UNSEEN = "the asked node was just cut off, and may not know of its restart: try again in some seconds"
+_UNSEEN = "the asked node does not see the cluster yet, and may miss a restart: try again in some seconds"
 _NO_NODE_LIST = "it does not know the other nodes until it reaches the cluster engine"
 
 
