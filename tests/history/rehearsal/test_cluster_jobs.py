@@ -272,6 +272,17 @@ def test_a_job_names_the_alerts_that_were_missing_at_its_start(tmp_path: Path) -
     on_nodes(tmp_path, work, lambda: Coverage(gaps=tuple(gaps)))
 
 
+def test_a_job_is_partial_at_a_node_that_does_not_see_the_cluster(tmp_path: Path) -> None:
+    remember_spray(tmp_path)
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        status = await end(a, await start(a, SPRAY))
+        assert status.state == "partial"
+        assert "events of b: the asked node does not see the cluster" in str(status.nodes["a"].notes)
+
+    on_nodes(tmp_path, work, lambda: Coverage(unseen=("b",)))
+
+
 def test_the_jobs_of_feeds_take_no_place_of_an_operators_job(tmp_path: Path) -> None:
     async def run() -> None:
         jobs, stop = node_jobs.NodeJobs(partial(process_order, tmp_path), tmp_path, SystemClock()), Stop()

@@ -52,7 +52,7 @@ def test_search_warns_about_alerts_deleted_by_retention_and_query_syntax_in_a_te
 
 @pytest.mark.parametrize("has_answered", [False, True])
 def test_a_cut_off_node_doubts_only_the_nodes_that_answer(has_answered: bool) -> None:
-    reasons = Coverage(unseen=("m1",)).list_unseen_nodes(failed=[] if has_answered else ["m1"])
+    reasons = Coverage(unseen=("m1",)).list_missing("alerts", 0, NOON, [] if has_answered else ["m1"])
     assert [node for node, _ in reasons] == ["m1"] * has_answered
 
 

@@ -207,8 +207,7 @@ class ClusterSearch:
         if failures and not replies:
             raise next(iter(failures.values()))
         faults = {node: [message] for node, message in errors.items()}
-        reasons = self._coverage.list_missing(period.kind, period.since, period.until)
-        reasons += self._coverage.list_unseen_nodes(failures)
+        reasons = self._coverage.list_missing(period.kind, period.since, period.until, failures)
         if self._read_coverage is not None:
             reasons += (await self._read_coverage()).list_started_nodes(self._coverage)
         for node, reason in dict.fromkeys(reasons):

@@ -84,16 +84,17 @@ class Coverage(Struct, frozen=True):
     unseen: tuple[str, ...] = ()
     """The other live nodes, while the asked node is cut off. Its entries of them may be those of an earlier run."""
 
-    def list_unseen_nodes(self, failed: Collection[str]) -> list[tuple[str, str]]:
-        """Return each unseen node that has answered all the same, with the reason why it may lack records."""
-        return [(node, _UNSEEN) for node in self.unseen if node not in failed]
-
     def list_started_nodes(self, earlier: Coverage) -> list[tuple[str, str]]:
         """Return each node that has started since `earlier`, with the reason why it may lack records."""
         return [(node, _JUST_STARTED) for node, run in self.runs.items() if earlier.runs.get(node) != run]
 
-    def list_missing(self, kind: Kind, since: float, until: float) -> list[tuple[str, str]]:
-        """Return each node of which no answer has all records of this period, with the reason."""
+    def list_missing(
+        self, kind: Kind, since: float, until: float, failed: Collection[str] = ()
+    ) -> list[tuple[str, str]]:
+        """Return each node of which no answer has all records of this period, with the reason.
+
+        `failed` names the nodes that have not answered, so that no answer of theirs is in doubt.
+        """
         period = AlertFilter(kind=kind, since=since, until=until)
         reaches_present = until >= self.at - 2 * MAX_CLOCK_OFFSET_S
         return [
@@ -109,6 +110,7 @@ class Coverage(Struct, frozen=True):
             *((node, "it has not refilled its history yet: try again later") for node in self.refilling),
             *((node, _JUST_STARTED) for node in self.unchecked),
             *((node, _NO_NODE_LIST) for node in self.without_node_list),
+            *((node, _UNSEEN) for node in self.unseen if node not in failed),
             *(
                 (gap.node, f"no running node has its {gap.describe()}")
                 for gap in self.gaps
