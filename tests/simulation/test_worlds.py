@@ -6,7 +6,9 @@ from typing import Any
 
 import pytest
 
+from garrison.coordination.identity.restricted_nodes import RestrictedNode
 from tests.simulation.aftermath_world import AFTERMATHS, AftermathWorld
+from tests.simulation.disks import DAMAGES
 from tests.simulation.history_node import HistoryNode
 from tests.simulation.host import NodeClasses
 from tests.simulation.many import RUNS, run_some
@@ -74,10 +76,27 @@ def test_simulation_failure_message_includes_the_seed_to_reproduce_it() -> None:
 
 
 @pytest.mark.long
-def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm() -> None:
-    told: list[str] = []
-    simulate(595, say=told.append)
-    assert "queue/identities.json is given another id" in told
+def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """With another mark, a revocation that the node has missed would look like a lost entry."""
+    changed: list[bool] = []
+
+    async def change_mark(world: AftermathWorld) -> None:
+        identity = RestrictedNode(id="a" * 16, node="site", role="worker")
+        await world.at_node("m1", lambda node: node.restricted_nodes.add(identity))
+        await world.pause(12.0, 12.0)
+        world.switch_off("w5")
+        await world.at_node("m1", lambda node: node.restricted_nodes.revoke(identity.id))
+        path = world.hosts["w5"].root / "queue/identities.json"
+        text = path.read_bytes()
+        path.write_bytes(DAMAGES["given another id"](text, text.index(b'"marks"')))
+        changed.append(path.read_bytes() != text)
+        world.switch_on("w5")
+
+    monkeypatch.setitem(AFTERMATHS, "changed mark", change_mark)
+    simulate(1, aftermaths=("changed mark",), faults=0, members=1, workers=1)
+    assert changed == [True]
 
 
 @pytest.mark.long
