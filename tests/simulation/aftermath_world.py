@@ -509,7 +509,7 @@ async def _fail_disk(world: AftermathWorld, number: int) -> None:
     world.say(f"over: the disk of {name} works")
 
 
-async def _go_back(world: AftermathWorld, names: list[str], *, with_homes: bool = True) -> None:
+async def go_back(world: AftermathWorld, names: list[str], *, with_homes: bool = True) -> None:
     """The engine's data goes back only with all members, because a single one catches up with the others."""
     homes = [world.hosts[name].root for name in names if with_homes]
     copies, data = {root: copy_folder(root) for root in homes}, world.hub.copy_data()
@@ -537,7 +537,7 @@ async def restore_one_node(world: AftermathWorld) -> None:
     choices = [name for name in world.hosts if (name,) != world.hub.members]
     world.harmed.add(name := world.random.choice(choices))
     world.say(f"snapshot of {name}")
-    await _go_back(world, [name])
+    await go_back(world, [name])
 
 
 async def restore_all_members(world: AftermathWorld) -> None:
@@ -545,7 +545,7 @@ async def restore_all_members(world: AftermathWorld) -> None:
     await world.pause(0.0, 15.0)
     with_homes = world.random.random() < 0.7
     world.say(f"snapshot of all members' {'homes' if with_homes else 'engines'}")
-    await _go_back(world, list(world.hub.members), with_homes=with_homes)
+    await go_back(world, list(world.hub.members), with_homes=with_homes)
 
 
 async def damage_files(world: AftermathWorld) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+import errno
 from typing import Any
 
 import pytest
 
 from garrison.coordination.identity.restricted_nodes import RestrictedNode
-from tests.simulation.aftermath_world import AFTERMATHS, AftermathWorld
+from tests.simulation.aftermath_world import AFTERMATHS, AftermathWorld, go_back
 from tests.simulation.disks import DAMAGES
 from tests.simulation.history_node import HistoryNode
 from tests.simulation.host import NodeClasses
@@ -100,17 +102,44 @@ def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm(
 
 
 @pytest.mark.long
-def test_a_search_is_partial_while_a_worker_does_not_know_that_its_master_went_back() -> None:
-    told: list[str] = []
-    simulate(1705, say=told.append)
-    assert "fault: ['m1'] go back" in told
+def test_a_search_is_partial_while_a_worker_does_not_know_that_its_master_went_back(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    errors: list[str] = []
+
+    async def go_back_and_search(world: AftermathWorld) -> None:
+        await world.pause(12.0, 12.0)
+        await go_back(world, ["m1"])
+        for _ in range(100):
+            await world.pause(0.05, 0.05)
+            if isinstance(answer := await world.at_node("w5", HistoryNode.search), tuple):
+                errors.extend(answer[1])
+
+    monkeypatch.setitem(AFTERMATHS, "search", go_back_and_search)
+    simulate(1, aftermaths=("search",), faults=0, members=1, workers=1)
+    assert any("the asked node does not see the cluster yet" in error for error in errors)
 
 
 @pytest.mark.long
-def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write() -> None:
-    told: list[str] = []
-    simulate(690, say=told.append)
-    assert {"fault: w5 has a disk with EROFS", "fault: ['m1', 'm2', 'm3'] go back"} <= set(told)
+def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def go_back_beside_a_failed_disk(world: AftermathWorld) -> None:
+        world.disks.errors["w5"] = errno.EROFS
+        await world.tool("m1", "add_group", group="before")
+        world.ledger.groups.add("before")
+        world.ledger.used_groups.add("before")  # so that no tool removes it
+        await world.pause(3.0, 3.0)
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(go_back(world, ["m1"]))
+            await world.pause(0.5, 0.5)
+            await world.tool("m1", "add_group", group="after")
+        await world.pause(5.0, 5.0)
+        del world.disks.errors["w5"]
+
+    monkeypatch.setitem(AFTERMATHS, "both", go_back_beside_a_failed_disk)
+    world = simulate(1, aftermaths=("both",), faults=0, members=1, workers=1)
+    assert world.hub.rollbacks and "before" in world.ledger.groups
 
 
 @pytest.mark.long
