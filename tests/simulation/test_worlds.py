@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import errno
+from collections.abc import Callable, Coroutine
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -14,9 +16,15 @@ from tests.simulation.disks import DAMAGES
 from tests.simulation.history_node import HistoryNode
 from tests.simulation.host import NodeClasses
 from tests.simulation.many import RUNS, run_some
-from tests.simulation.world import simulate
+from tests.simulation.world import World, simulate
 
 PARTS = 4
+
+
+def simulate_staged(fault: Callable[[AftermathWorld], Coroutine[Any, Any, None]]) -> World:
+    """Return the finished run of a master `m1` and a worker `w5`, with only this fault."""
+    with patch.dict(AFTERMATHS, staged=fault):
+        return simulate(1, aftermaths=("staged",), faults=0, members=1, workers=1)
 
 
 @pytest.mark.slow
@@ -78,9 +86,7 @@ def test_simulation_failure_message_includes_the_seed_to_reproduce_it() -> None:
 
 
 @pytest.mark.long
-def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm() -> None:
     """With another mark, a revocation that the node has missed would look like a lost entry."""
     changed: list[bool] = []
 
@@ -96,15 +102,12 @@ def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm(
         changed.append(path.read_bytes() != text)
         world.switch_on("w5")
 
-    monkeypatch.setitem(AFTERMATHS, "changed mark", change_mark)
-    simulate(1, aftermaths=("changed mark",), faults=0, members=1, workers=1)
+    simulate_staged(change_mark)
     assert changed == [True]
 
 
 @pytest.mark.long
-def test_a_search_is_partial_while_a_worker_does_not_know_that_its_master_went_back(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_a_search_is_partial_while_a_worker_does_not_know_that_its_master_went_back() -> None:
     errors: list[str] = []
 
     async def go_back_and_search(world: AftermathWorld) -> None:
@@ -115,15 +118,12 @@ def test_a_search_is_partial_while_a_worker_does_not_know_that_its_master_went_b
             if isinstance(answer := await world.at_node("w5", HistoryNode.search), tuple):
                 errors.extend(answer[1])
 
-    monkeypatch.setitem(AFTERMATHS, "search", go_back_and_search)
-    simulate(1, aftermaths=("search",), faults=0, members=1, workers=1)
+    simulate_staged(go_back_and_search)
     assert any("the asked node does not see the cluster yet" in error for error in errors)
 
 
 @pytest.mark.long
-def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write() -> None:
     async def go_back_beside_a_failed_disk(world: AftermathWorld) -> None:
         world.disks.errors["w5"] = errno.EROFS
         await world.tool("m1", "add_group", group="before")
@@ -137,15 +137,12 @@ def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write(
         await world.pause(5.0, 5.0)
         del world.disks.errors["w5"]
 
-    monkeypatch.setitem(AFTERMATHS, "both", go_back_beside_a_failed_disk)
-    world = simulate(1, aftermaths=("both",), faults=0, members=1, workers=1)
+    world = simulate_staged(go_back_beside_a_failed_disk)
     assert world.hub.rollbacks and "before" in world.ledger.groups
 
 
 @pytest.mark.long
-def test_a_search_is_partial_at_a_node_that_has_lost_its_list_of_nodes_and_the_engine(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_a_search_is_partial_at_a_node_that_has_lost_its_list_of_nodes_and_the_engine() -> None:
     answers: list[Any] = []
 
     async def lose_both(world: AftermathWorld) -> None:
@@ -160,7 +157,6 @@ def test_a_search_is_partial_at_a_node_that_has_lost_its_list_of_nodes_and_the_e
         world.hub.up.add("m1")
         world.hub.changed()
 
-    monkeypatch.setitem(AFTERMATHS, "no list", lose_both)
-    simulate(1, aftermaths=("no list",), faults=0, members=1, workers=1)
+    simulate_staged(lose_both)
     ((_, errors),) = answers
     assert any("it does not know the other nodes" in error for error in errors)
