@@ -177,7 +177,7 @@ async def test_alerts_that_a_power_failure_cut_off_are_set_aside_and_not_overwri
 
 
 @pytest.mark.parametrize(
-    ("new_alerts", "packed"), [(0, "node"), (5, "node"), (0, "copy"), (5, "node and copy")]
+    ("new_alerts", "packed"), [(0, "node"), (5, "node"), (0, "copy"), (5, "copy"), (5, "node and copy")]
 )
 @played
 async def test_a_snapshot_loses_no_alert_behind_a_compressed_file(
@@ -202,18 +202,67 @@ async def test_a_snapshot_loses_no_alert_behind_a_compressed_file(
     assert sorted(times_of(pair.own)) == [NOON, NOON + 1, NOON + 2, *later]
 
 
+@pytest.mark.parametrize("packed", ["neither", "node", "copy", "node and copy"])
 @played
-async def test_a_snapshot_loses_no_alert_if_the_file_has_its_former_size_again(tmp_path: Path) -> None:
+async def test_a_snapshot_loses_no_alert_if_the_file_has_its_former_size_again(
+    tmp_path: Path, packed: str
+) -> None:
     pair = Pair(tmp_path)
     write_alerts(pair.own, NOON)
     path = write_alerts(pair.own, NOON + 1, log=b"before")
-    former = path.read_bytes()
     await pair.catch_up()
-    path.write_bytes(former.replace(b"before", b"behind"))
+    if "copy" in packed:
+        compress(*pair.list_mirrored_files())
+    former = [file.read_bytes() for file in pair.list_mirrored_files()]
+    path.write_bytes(path.read_bytes().replace(b"before", b"behind"))
+    if "node" in packed:
+        compress(path)
     pair.notice_restart()
     await pair.catch_up()
-    assert [file.read_bytes() for file in pair.copy.store.diverged.glob("*")] == [former]
-    assert pair.list_mirrored_files()[0].read_bytes() == path.read_bytes()
+    assert [file.read_bytes() for file in pair.copy.store.diverged.glob("*")] == former
+    assert [file.read_bytes() for file in pair.list_mirrored_files()] == [
+        read_log_file_metadata(path).path.read_bytes()
+    ]
+
+
+@pytest.mark.parametrize("packed", ["node", "node and copy"])
+@played
+async def test_an_unchanged_compressed_file_is_neither_set_aside_nor_fetched_again(
+    tmp_path: Path, packed: str
+) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1)
+    await pair.catch_up()
+    if "copy" in packed:
+        compress(*pair.list_mirrored_files())
+    former = {file: file.stat().st_ino for file in pair.list_mirrored_files()}
+    compress(path)
+    pair.notice_restart()
+    assert await pair.catch_up() == [NOON, NOON + 1]
+    assert {file: file.stat().st_ino for file in pair.list_mirrored_files()} == former
+    assert not pair.copy.store.diverged.exists()
+
+
+@pytest.mark.parametrize("has_gone_back", [False, True])
+@played
+async def test_a_segment_that_the_node_lacks_goes_back_unless_its_file_has_the_same_alerts(
+    tmp_path: Path, has_gone_back: bool
+) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
+    [segment] = seal_all(pair.own)
+    await pair.catch_up()
+    assert pair.list_mirrored_files() == []
+    SegmentFolder(pair.own, "alerts").remove(segment)
+    if has_gone_back:
+        path.write_bytes(path.read_bytes().splitlines(keepends=True)[0])
+    later = [NOON + 10 + second for second in range(5)]
+    write_alerts(pair.own, *later)
+    pair.notice_restart()
+    await pair.catch_up()
+    assert bool(pair.copy.info.lost_until) == has_gone_back
+    await pair.client.return_lost_alerts()
+    assert sorted(times_of(pair.own)) == sorted(await pair.catch_up()) == [NOON, NOON + 1, NOON + 2, *later]
 
 
 def test_a_compressed_file_above_4_gib_is_not_taken_for_a_shorter_one(tmp_path: Path) -> None:

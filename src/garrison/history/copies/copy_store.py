@@ -48,6 +48,8 @@ log = logging.getLogger(__name__)
 
 MIN_FREE_BYTES = 2 << 30
 """A holder copies nothing that would leave less room than this, or than a tenth of a small disk."""
+GZIP_TRAILER_BYTES = 8
+"""The end of a gzip file: the CRC-32 of its content, and its size (RFC 1952)."""
 _PARTIAL_SUFFIX = ".gz-part"
 
 
@@ -131,21 +133,22 @@ class CopyStore:
     # -- alert files
 
     def find_resume_offset(self, file: OpenFile) -> int | None:
-        """Return the number of bytes of `file` that the mirror has, or None if it has the whole compressed file.
+        """Return the number of bytes of `file` that the mirror has, or None if it has the size of a compressed `file`.
 
         A mirrored file that is longer than `file`, or is another file, is set aside. An equal size proves nothing,
-        because a node that went back may have written as much again. So the caller compares the last bytes.
+        because a node that went back may have written as much again. So the caller compares the last bytes, or
+        after None the checksum.
         """
         path = self.mirror / file.path
-        size_bytes = _read_size(path)
-        if not (size_bytes or _read_size(packed := path.with_name(path.name + GZIP_SUFFIX))):
+        packed = path.with_name(path.name + GZIP_SUFFIX)
+        if not ((size_bytes := _read_size(path)) or _read_size(packed)):
             return _read_size(path.with_suffix(_PARTIAL_SUFFIX)) if file.packed_bytes else 0
         mirrored = read_log_file_metadata(path if size_bytes else packed)
         # gzip stores a size modulo 4 GiB, so only `write_chunk` can tell if a newly compressed file is shorter.
         if file.packed_bytes:
             has_diverged = mirrored.is_compressed and mirrored.size_bytes != file.size_bytes
-        else:
-            has_diverged = (size_bytes or mirrored.size_bytes) > file.size_bytes
+        else:  # only a node that went back has a plain file again
+            has_diverged = packed.exists() or size_bytes > file.size_bytes
         if has_diverged or (mirrored.size_bytes and mirrored.source != file.source):
             self.set_aside(file)
             return 0
@@ -153,6 +156,20 @@ class CopyStore:
             is_whole = mirrored.size_bytes % 2**32 == file.size_bytes and mirrored.source == file.source
             return None if is_whole else _read_size(path.with_suffix(_PARTIAL_SUFFIX))
         return size_bytes
+
+    def compare_checksum(self, file: OpenFile, trailer: bytes) -> bool:
+        """Return True if the mirrored file has the CRC-32 of the node's gzip `trailer`. Else set it aside."""
+        mirrored, crc = read_log_file_metadata(self.mirror / file.path), 0
+        if mirrored.is_compressed:
+            with mirrored.path.open("rb") as packed:
+                packed.seek(-GZIP_TRAILER_BYTES, os.SEEK_END)
+                crc = int.from_bytes(packed.read(4), "little")
+        else:
+            for block in mirrored.read_blocks(0, mirrored.size_bytes):
+                crc = zlib.crc32(block, crc)
+        if not (is_equal := crc == int.from_bytes(trailer[:4], "little")):
+            self.set_aside(file)
+        return is_equal
 
     def has_exactly(self, file: OpenFile) -> bool:
         """Return True if the uncompressed mirrored file has the size of `file`."""
@@ -224,8 +241,8 @@ class CopyStore:
         local = set(select_active_segments(self._segments.list_segments()))
         by_source, open_sources = group_by_source_log_file(remote), {file.source: file for file in open_files}
         for segment in local - remote - set(find_replaced_segments(local, remote)):
-            is_in_file = (
-                segment.source in open_sources and segment.end <= open_sources[segment.source].size_bytes
+            is_in_file = segment.source in open_sources and self._has_lines_of(
+                segment, open_sources[segment.source]
             )
             if segment.last_ms > deleted_until_ms and not is_in_file:
                 self._set_segment_aside(segment)
@@ -241,6 +258,16 @@ class CopyStore:
                     and (file.read_line_time_ms(0) or MAX_MS) > deleted_until_ms
                 ):
                     self._move_to_diverged(file.path)
+
+    def _has_lines_of(self, segment: Segment, file: OpenFile) -> bool:
+        """Return True if the plain mirrored file has no later alert than `segment` where that ends.
+
+        Its size alone proves nothing: a node that went back may have written later alerts at the same offsets.
+        """
+        if _read_size(path := self.mirror / file.path) < segment.end:
+            return False
+        _, last_ms = read_log_file_metadata(path).sample_line_times(segment.end - 1, segment.end)[-1]
+        return (last_ms or 0) <= segment.last_ms
 
     def list_diverged_files(self) -> list[Path]:
         """Return the files that wait for their return to the node."""

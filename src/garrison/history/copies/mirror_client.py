@@ -20,7 +20,7 @@ from garrison.core.errors import GarrisonError, PeerError, StoreError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, run_concurrently, sleep_or_stop
 from garrison.core.zstd import compress_quickly, decompress_exactly
-from garrison.history.copies.copy_store import CopyStore, require_free_space
+from garrison.history.copies.copy_store import GZIP_TRAILER_BYTES, CopyStore, require_free_space
 from garrison.history.copies.ports import OutputPort
 from garrison.history.copies.rpc import (
     MAX_APPENDED_BYTES,
@@ -250,16 +250,26 @@ class MirrorClient:
 
     async def _copy_files(self, files: tuple[OpenFile, ...]) -> bool:
         """Fetch the newest file whole and one step of an older one. Return True if the mirror has all files."""
-        self._stored_files &= set(files)
+        earlier, self._stored_files = self._stored_files, self._stored_files & set(files)
         for file in files:
             if file not in self._stored_files:
                 offset = await asyncio.to_thread(self._store.find_resume_offset, file)
+                # The checksum of a day takes seconds. It is spared if the last round had the same file uncompressed.
+                if offset is None and file.as_uncompressed not in earlier:
+                    offset = None if await self._compare_checksum(file) else 0
                 while offset is not None:
                     offset = await self._copy_step(file, offset)
                     if offset is not None and file != files[0]:
                         return False
                 self._stored_files.add(file)
         return True
+
+    async def _compare_checksum(self, file: OpenFile) -> bool:
+        """Return True if the mirror has the content of the node's compressed file. Else set its own aside."""
+        begin = max(0, file.packed_bytes - GZIP_TRAILER_BYTES)
+        request = ReadAlertFile(self._store.key, file, begin, length=GZIP_TRAILER_BYTES)
+        trailer = decompress_exactly(await call_node(self._link, self._node, request), GZIP_TRAILER_BYTES)
+        return await asyncio.to_thread(self._store.compare_checksum, file, trailer)
 
     async def _copy_step(self, file: OpenFile, offset: int) -> int | None:
         """Fetch and store the next bytes of a file. Return the next offset, or None at its end."""

@@ -87,6 +87,11 @@ class OpenFile(Struct, frozen=True):
         """The path of the uncompressed file, relative to `logs/`."""
         return DayFile(stream=ALERTS_JSON, day=self.day, part=self.part).path
 
+    @property
+    def as_uncompressed(self) -> OpenFile:
+        """This file as it was just before its compression, if it has less than 4 GiB."""
+        return OpenFile(self.day, self.part, self.source, self.size_bytes)
+
     def count_appended_bytes(self, earlier: OpenFile) -> int:
         """Return the growth since the state `earlier`; 0 for another file, or for a compressed one."""
         is_same = (self.day, self.part, self.source) == (earlier.day, earlier.part, earlier.source)
