@@ -14,6 +14,7 @@ import duckdb
 
 from garrison.analysis.native import MAX_WORDS
 from garrison.core.errors import StoreError
+from garrison.history.audit_text import HAS_DECODED_TEXTS, lacks_decoded_words
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder, file_lock
 from garrison.history.seal_store import WrittenFile, commit_segment, lock_for_writing, write_records
@@ -73,6 +74,10 @@ def _copy_events(
     database.duck.execute(f"COPY (FROM {PARQUET}) TO '{target}' ({_FORMAT})", [paths])
     indexes = [folder.read_word_index(segment) for segment in segments]
     words = set(b" ".join(filter(None, indexes)).split())
+    if any(
+        map(lacks_decoded_words, filter(None, indexes))
+    ):  # else a newer segment would vouch for an older one
+        words.discard(HAS_DECODED_TEXTS)
     keys = [folder.read_sidecar_file(segment, ID_INDEX_SUFFIX) for segment in segments]
     return WrittenFile(
         records=sum(segment.records for segment in segments),

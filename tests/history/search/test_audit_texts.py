@@ -8,9 +8,12 @@ from typing import Any
 
 import pytest
 
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.merge_store import merge_segments
 from garrison.history.rehearsal.indicators import IndicatorSearch
 from garrison.history.search.messages import FindAlerts
 from garrison.history.search.scan import search_history
+from garrison.history.text import extract_index_words
 from garrison.query.checks import parse_record_query
 from tests.history.search.written import NOON, alert, wanted
 from tests.history.written import arrived, seal_all, spool
@@ -55,6 +58,23 @@ def test_search_finds_values_in_a_command_line(tmp_path: Path, form: str, is_sea
         for members in filters
     ]
     assert [reply.matched for reply in replies] == [1, 1, 1, 1]
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+def test_search_finds_a_value_that_the_index_of_release_0_4_lacks(tmp_path: Path, is_merged: bool) -> None:
+    folder = SegmentFolder(tmp_path, "events")
+    spool(tmp_path, [arrived(alert(NOON, log=LOGS["argument"].encode()))])
+    seal_all(tmp_path)
+    [former] = folder.list_segments()
+    folder.write_word_index(former, b" ".join(extract_index_words(LOGS["argument"].encode())))
+    spool(tmp_path, [arrived(alert(NOON + 1, log=b"after the upgrade"))])
+    seal_all(tmp_path)
+    if is_merged:
+        merge_segments(folder, sorted(folder.list_segments()))
+    assert len(folder.list_segments()) == (1 if is_merged else 2)
+    request = FindAlerts(filter=wanted(kind="events", text="files.example"), want=1)
+    reply: Any = search_history(tmp_path, request)
+    assert reply.matched == 1
 
 
 @pytest.mark.parametrize("form", LOGS)
