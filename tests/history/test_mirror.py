@@ -243,26 +243,29 @@ async def test_an_unchanged_compressed_file_is_neither_set_aside_nor_fetched_aga
     assert not pair.copy.store.diverged.exists()
 
 
-@pytest.mark.parametrize("has_gone_back", [False, True])
+@pytest.mark.parametrize("change", ["none", "compressed", "went back", "went back with its clock"])
 @played
 async def test_a_segment_that_the_node_lacks_goes_back_unless_its_file_has_the_same_alerts(
-    tmp_path: Path, has_gone_back: bool
+    tmp_path: Path, change: str
 ) -> None:
     pair = Pair(tmp_path)
-    path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
+    path = write_alerts(pair.own, NOON, NOON + 100, NOON + 200)
     [segment] = seal_all(pair.own)
     await pair.catch_up()
     assert pair.list_mirrored_files() == []
     SegmentFolder(pair.own, "alerts").remove(segment)
-    if has_gone_back:
+    if has_gone_back := "went back" in change:
         path.write_bytes(path.read_bytes().splitlines(keepends=True)[0])
-    later = [NOON + 10 + second for second in range(5)]
+    later = [NOON + (10 if "clock" in change else 300) + second for second in range(5)]
     write_alerts(pair.own, *later)
+    if change == "compressed":
+        compress(path)
     pair.notice_restart()
     await pair.catch_up()
     assert bool(pair.copy.info.lost_until) == has_gone_back
     await pair.client.return_lost_alerts()
-    assert sorted(times_of(pair.own)) == sorted(await pair.catch_up()) == [NOON, NOON + 1, NOON + 2, *later]
+    expected = sorted([NOON, NOON + 100, NOON + 200, *later])
+    assert sorted(times_of(pair.own)) == sorted(await pair.catch_up()) == expected
 
 
 def test_a_compressed_file_above_4_gib_is_not_taken_for_a_shorter_one(tmp_path: Path) -> None:

@@ -147,7 +147,7 @@ class CopyStore:
         # gzip stores a size modulo 4 GiB, so only `write_chunk` can tell if a newly compressed file is shorter.
         if file.packed_bytes:
             has_diverged = mirrored.is_compressed and mirrored.size_bytes != file.size_bytes
-        else:  # only a node that went back has a plain file again
+        else:  # a file that is plain again may come from a snapshot; a needless return does no harm
             has_diverged = packed.exists() or size_bytes > file.size_bytes
         if has_diverged or (mirrored.size_bytes and mirrored.source != file.source):
             self.set_aside(file)
@@ -260,14 +260,15 @@ class CopyStore:
                     self._move_to_diverged(file.path)
 
     def _has_lines_of(self, segment: Segment, file: OpenFile) -> bool:
-        """Return True if the plain mirrored file has no later alert than `segment` where that ends.
+        """Return True if `file` reaches the end of `segment`, unless its plain mirror has another alert there.
 
-        Its size alone proves nothing: a node that went back may have written later alerts at the same offsets.
+        A node that went back may have written other alerts at the same offsets. It writes only its newest file, which
+        is plain, and which the mirror has whole before the segments are compared.
         """
         if _read_size(path := self.mirror / file.path) < segment.end:
-            return False
+            return segment.end <= file.size_bytes
         _, last_ms = read_log_file_metadata(path).sample_line_times(segment.end - 1, segment.end)[-1]
-        return (last_ms or 0) <= segment.last_ms
+        return last_ms == segment.last_ms
 
     def list_diverged_files(self) -> list[Path]:
         """Return the files that wait for their return to the node."""

@@ -256,7 +256,8 @@ class MirrorClient:
                 offset = await asyncio.to_thread(self._store.find_resume_offset, file)
                 # The checksum of a day takes seconds. It is spared if the last round had the same file uncompressed.
                 if offset is None and file.as_uncompressed not in earlier:
-                    offset = None if await self._compare_checksum(file) else 0
+                    await self._compare_checksum(file)
+                    return False
                 while offset is not None:
                     offset = await self._copy_step(file, offset)
                     if offset is not None and file != files[0]:
@@ -264,12 +265,14 @@ class MirrorClient:
                 self._stored_files.add(file)
         return True
 
-    async def _compare_checksum(self, file: OpenFile) -> bool:
-        """Return True if the mirror has the content of the node's compressed file. Else set its own aside."""
+    async def _compare_checksum(self, file: OpenFile) -> None:
+        """Count the node's compressed file as stored if the mirror has its content. Else set the mirror's aside."""
         begin = max(0, file.packed_bytes - GZIP_TRAILER_BYTES)
         request = ReadAlertFile(self._store.key, file, begin, length=GZIP_TRAILER_BYTES)
         trailer = decompress_exactly(await call_node(self._link, self._node, request), GZIP_TRAILER_BYTES)
-        return await asyncio.to_thread(self._store.compare_checksum, file, trailer)
+        self._record_answer()
+        if await asyncio.to_thread(self._store.compare_checksum, file, trailer):
+            self._stored_files.add(file)
 
     async def _copy_step(self, file: OpenFile, offset: int) -> int | None:
         """Fetch and store the next bytes of a file. Return the next offset, or None at its end."""
