@@ -96,6 +96,13 @@ def judge_phase(rounds: Sequence[Round], is_flood: bool) -> tuple[str, list[str]
     )
 
 
+def compare_lasting_holders(rounds: Sequence[Round]) -> str:
+    """Return the holders that gained most, by minutes, in the processes that all rounds have."""
+    if len(rounds) < 2:
+        return "The run was too short to compare heap profiles."
+    return _compare_holders(rounds, list(rounds[0].holders), [f"{one.at / 60:.0f}" for one in rounds])
+
+
 def _find_slope(positions: Sequence[float], values: Sequence[int]) -> float:
     pairs = combinations(zip(positions, values, strict=True), 2)
     return median((later - earlier) / (end - start) for (start, earlier), (end, later) in pairs)

@@ -8,6 +8,7 @@ import re
 import socket
 import urllib.request
 from collections import Counter
+from collections.abc import Iterable
 from pathlib import Path
 
 from garrison.coordination.nats.program import find_nats_server_executable
@@ -22,8 +23,14 @@ BLOCK_BUFFERS = "block buffers"
 Profile = dict[str, int]
 
 
-def add_probes(stage: Stage) -> None:
-    """Make the processes of a stage answer `read_profiles`. Call this before they start."""
+def add_probes(machines: Iterable[Machine]) -> None:
+    """Make the Python processes of the machines answer `read_profiles`. Call this before they start."""
+    for machine in machines:
+        machine.words[:0] = ["env", f"PYTHONPATH={Path(__file__).with_name('probe')}"]
+
+
+def add_engine_profilers(stage: Stage) -> None:
+    """Make the engines answer `read_profiles`. Call this before they start."""
     engine = stage.folder / "profiled-engine"
     program = find_nats_server_executable().path
     engine.write_text(
@@ -35,8 +42,6 @@ def add_probes(stage: Stage) -> None:
         path.write_text(
             path.read_text().replace("</cluster>", f"<engine_path>{engine}</engine_path></cluster>")
         )
-    for machine in (*stage.nodes.values(), *stage.agents.values()):
-        machine.words[:0] = ["env", f"PYTHONPATH={Path(__file__).with_name('probe')}"]
 
 
 def read_profiles(stage: Stage, machine: Machine, with_holders: bool) -> dict[tuple[str, int], Profile]:

@@ -21,7 +21,7 @@ from tests.equivalence.scenario import DECODERS
 from tests.losses.site import Line, Reader
 from tests.network.hosts import must
 from tests.sigma import lab as sigma
-from tests.soak import attacks, flood, memory, webhook
+from tests.soak import attacks, flood, growth, memory, profiles, webhook
 from tests.soak.attacks import Tally
 from tests.soak.load import SCANNED_HOSTS, SoakLoad
 
@@ -35,6 +35,8 @@ FAULT_ORDER = sorted(
 KILLS = [name for name in FAULTS if "kill" in name or "switched off" in name]
 """These faults strike only once, so that all processes live long enough for a verdict on their memory."""
 ARRIVED_WITHIN_S = 120.0
+PROFILE_EVERY = 2
+"""Periods from one heap profile to the next."""
 FAULT_MARGIN_S = 15.0
 """A read of the API or the console may fail from this time before a fault until this time after its recovery."""
 
@@ -54,6 +56,7 @@ class SoakRun:
         self._stage, self._duration_s, self._period_s = stage, duration_s, period_s
         self._load = load
         self._faults: list[FaultRecord] = []
+        self._rounds: list[growth.Round] = []
         self._began = 0.0
         self.failures: list[str] = []
 
@@ -78,6 +81,7 @@ class SoakRun:
                 file.write(SECTIONS.format(url=f"http://{stage.tools_address}:{webhook.PORT}"))
             with (node.home / "etc/local_internal_options.conf").open("a") as file:
                 file.writelines(f"{option}\n" for option in internal_options)
+        profiles.add_probes(stage.nodes.values())
         hosts = DemoHosts(DemoStage(stage.folder), GARRISON, None, is_live=False)
         for number, agent in enumerate(list(stage.agents.values())[:SCANNED_HOSTS]):
             hosts.create_host_files(number, agent.home)
@@ -109,6 +113,8 @@ class SoakRun:
         try:
             for period, name in enumerate(names):
                 self._sleep_until((period + 0.25) * self._period_s)
+                if period % PROFILE_EVERY == 0 and period * self._period_s >= memory.WARM_UP_S:
+                    self._read_holders()
                 self._faults.append(cause_fault(self._stage, name, self._say))
             self._sleep_until(self._duration_s)
         except ClusterUnhealthy as error:
@@ -127,6 +133,7 @@ class SoakRun:
             self._judge_lines(tallies),
             self._judge_services(),
             self._judge_memory(trends),
+            growth.compare_lasting_holders(self._rounds),
         ]
         self.failures += self._load.failures
         return "\n\n".join(["", *tables, format_verdict(self.failures, trends.values())])
@@ -134,6 +141,14 @@ class SoakRun:
     def close(self) -> None:
         self._load.stop()
         self._stage.close()
+
+    def _read_holders(self) -> None:
+        """Note what holds the memory of each node. A copy of the process counts, so no garbage is collected."""
+        result = growth.Round(at=time.time() - self._began)
+        for node in self._stage.nodes.values():
+            for (name, pid), sizes in profiles.read_profiles(self._stage, node, with_holders=True).items():
+                result.holders[f"{node.name} {name}", pid] = sizes
+        self._rounds.append(result)
 
     def _say(self, text: str) -> None:
         print(f"{self._format_time(time.time())} {text}", flush=True)

@@ -1,4 +1,4 @@
-"""Reports the heaps of a Python process to the leak run, which puts this folder on PYTHONPATH.
+"""Reports the heaps of a Python process to the soak run and the leak run, which put this folder on PYTHONPATH.
 
 A thread listens at the abstract socket `heap-probe-PID`. It answers the word `totals` or `holders` with a JSON object.
 """
