@@ -67,6 +67,7 @@ def test_history_replica_mirrors_segment_merges_and_survives_deletion_of_the_sou
     ):
         change()
         asyncio.run(client.update_copy(copy))
+        asyncio.run(client.remove_replaced(copy))
         assert (len(copy.list_segments()), times_of(tmp_path, owner="..")) == (files, [NOON, NOON + 1])
     assert not times_of(tmp_path)
     with pytest.raises(Refused, match="no such segment"):

@@ -9,6 +9,7 @@ from datetime import date
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -28,6 +29,7 @@ from garrison.history.copies.rpc import OpenFile, ReadTail
 from garrison.history.copies.sealer import seal_mirror
 from garrison.history.copies.source import HistorySource
 from garrison.history.folder_store import SegmentFolder, ensure_history_root
+from garrison.history.merge_store import merge_segments
 from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 from garrison.history.upkeep_store import close_shortened_files
 from tests.history.search.written import NOON
@@ -266,6 +268,147 @@ async def test_a_segment_that_the_node_lacks_goes_back_unless_its_file_has_the_s
     await pair.client.return_lost_alerts()
     expected = sorted([NOON, NOON + 100, NOON + 200, *later])
     assert sorted(times_of(pair.own)) == sorted(await pair.catch_up()) == expected
+
+
+def go_back(logs: Path, path: Path, kept_lines: int) -> None:
+    """Cut an alert file, and delete the segments of what it has lost."""
+    path.write_bytes(b"".join(path.read_bytes().splitlines(keepends=True)[:kept_lines]))
+    folder = SegmentFolder(logs, "alerts")
+    for segment in folder.list_segments():
+        if segment.end > path.stat().st_size:
+            folder.remove(segment)
+
+
+@pytest.mark.parametrize(
+    ("held", "new_alerts"),
+    [("file", 2), ("file", 5), ("compressed file", 5), ("segment", 2), ("segment", 5), ("segments", 1)],
+)
+@played
+async def test_a_holder_that_was_away_returns_the_alerts_that_its_node_has_overwritten_and_sealed(
+    tmp_path: Path, held: str, new_alerts: int
+) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON)
+    if held == "segments":
+        seal_all(pair.own)
+    write_alerts(pair.own, NOON + 1, NOON + 2)
+    if "segment" in held:
+        seal_all(pair.own)
+    await pair.catch_up()
+    if held == "compressed file":
+        compress(*pair.list_mirrored_files())
+    go_back(pair.own, path, kept_lines=1)
+    later = [NOON + 3 + second for second in range(new_alerts)]
+    write_alerts(pair.own, *later)
+    seal_all(pair.own)
+    if held == "segments":
+        own = SegmentFolder(pair.own, "alerts")
+        merge_segments(own, sorted(own.list_segments()))
+    write_alerts(pair.own, NOON + DAY_S)
+    pair.notice_restart()
+    await pair.catch_up()
+    assert pair.copy.info.lost_since <= NOON + 1 and pair.copy.info.lost_until > NOON + 2
+    await pair.client.return_lost_alerts()
+    expected = [NOON, NOON + 1, NOON + 2, *later, NOON + DAY_S]
+    assert times_of(pair.own) == await pair.catch_up() == expected
+    assert not pair.copy.info.lost_until and len(pair.list_mirrored_files()) == 1
+
+
+@played
+async def test_a_holder_without_room_for_the_mirror_returns_an_overwritten_segment(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(size_bytes: int) -> None:
+        raise StoreError("its open alert files", "they exceed <history><max_disk_percent>")
+
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1)
+    seal_all(pair.own)
+    await pair.catch_up()
+    go_back(pair.own, path, kept_lines=1)
+    write_alerts(pair.own, NOON + 2, NOON + 3)
+    monkeypatch.setattr(pair.client, "_require_room", refuse)
+    pair.notice_restart()
+    with pytest.raises(StoreError, match="max_disk_percent"):
+        await pair.catch_up()
+    await pair.client.copy_segments()
+    seal_all(pair.own)
+    await pair.catch_up()
+    await pair.client.return_lost_alerts()
+    assert times_of(pair.own) == [NOON, NOON + 1, NOON + 2, NOON + 3]
+
+
+@pytest.mark.parametrize("oddity", ["none", "odd lines", "large file", "pruned segment"])
+@played
+async def test_a_merge_and_the_end_of_a_day_are_no_loss(tmp_path: Path, oddity: str) -> None:
+    pair, own = Pair(tmp_path), SegmentFolder(tmp_path / "own", "alerts")
+    for at in (NOON + 5, NOON + 9, NOON + 7):
+        seal_all(pair.own)
+        path = write_alerts(pair.own, at, log=b"a\xff\xe2\x82\xac" if oddity == "odd lines" else b"a")
+        if oddity == "odd lines":
+            path.write_bytes(path.read_bytes()[:-1] + b' \r\n\n{"timestamp":"damaged\n')
+        if oddity == "large file":
+            write_alerts(pair.own, *[at] * 60, log=b"long " * 12_000)
+        await pair.catch_up()
+    if oddity == "pruned segment":
+        copy = SegmentFolder(pair.held, "alerts", KEY)
+        copy.set_segment_state(min(copy.list_segments()), "gone")
+    seal_all(pair.own)
+    if oddity != "pruned segment":
+        merge_segments(own, sorted(own.list_segments(), key=lambda segment: segment.begin))
+    write_alerts(pair.own, NOON + DAY_S)
+    pair.notice_restart()
+    await pair.catch_up()
+    assert not pair.copy.store.diverged.exists() and len(pair.list_mirrored_files()) == 1
+    assert len(SegmentFolder(pair.held, "alerts", KEY).list_segments()) == len(own.list_segments())
+
+
+@played
+async def test_nothing_is_discarded_or_confirmed_while_the_comparison_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*arguments: object, request: bytes) -> list[str]:
+        return ["the process failed: killed"]
+
+    pair = Pair(tmp_path)
+    write_alerts(pair.own, NOON)
+    await pair.catch_up()
+    seal_all(pair.own)
+    write_alerts(pair.own, NOON + DAY_S)
+    pair.notice_restart()
+    with monkeypatch.context() as patch, pytest.raises(StoreError, match="killed"):
+        patch.setattr(mirror_client, "run_history_child_process", fail)
+        await pair.catch_up()
+    assert (len(pair.list_mirrored_files()), pair.copy.info.compared_run) == (2, "")
+    await pair.catch_up()
+    assert (len(pair.list_mirrored_files()), pair.copy.info.compared_run) == (1, "the next run")
+
+
+@pytest.mark.parametrize(("has_restarted", "checksums"), [(False, [0]), (True, [1, 1, 0])])
+@played
+async def test_a_round_takes_one_checksum_and_none_of_a_file_that_was_just_compressed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_restarted: bool, checksums: list[int]
+) -> None:
+    pair, counts = Pair(tmp_path), []
+    paths = [write_alerts(pair.own, NOON + day * DAY_S) for day in range(3)]
+    await pair.catch_up()
+    for path in paths[:2]:
+        compress(path)
+    if has_restarted:
+        pair.notice_restart()
+    compare = Mock(wraps=pair.copy.store.compare_checksum)
+    monkeypatch.setattr(pair.copy.store, "compare_checksum", compare)
+    for _ in checksums:
+        has_more = await pair.client.copy_tail()
+        counts.append(compare.call_count - sum(counts))
+    assert (counts, has_more) == (checksums, False)
+
+
+def test_a_file_above_4_gib_is_known_again_after_its_compression() -> None:
+    day, source = date.fromtimestamp(NOON), "0" * 16
+    packed = OpenFile(day, 0, source, 7, packed_bytes=1 << 28)
+    assert packed.is_compression_of(OpenFile(day, 0, source, 2**32 + 7))
+    assert not packed.is_compression_of(OpenFile(day, 0, source, 2**32 + 8))
 
 
 def test_a_compressed_file_above_4_gib_is_not_taken_for_a_shorter_one(tmp_path: Path) -> None:

@@ -32,6 +32,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock_guard import GuardedClock
 from garrison.core.errors import Refused, StoreError
 from garrison.core.tasks import Stop, run_periodically, run_with_restart_on_error
+from garrison.history.copies.comparer import find_lost_files
 from garrison.history.copies.identity_store import read_identity
 from garrison.history.copies.sealer import seal_mirror
 from garrison.history.copies.service import CopyDependencies, HistoryCopies
@@ -57,11 +58,13 @@ SEARCH_TIMEOUT_S = 5.0
 _NUMBER = re.compile(rb"alert number (\d+)\.")
 
 
-async def run_child_in_place(module: str, logs: Path, subject: Any) -> list[str]:
+async def run_child_in_place(module: str, logs: Path, subject: Any, request: bytes = b"") -> list[str]:
     """Do the work of `run_history_child_process` in this process."""
     try:
         if module == "copies.sealer":
             return list(seal_mirror(logs, subject))
+        if module == "copies.comparer":
+            return list(find_lost_files(logs, subject, request))
         add_missing_alerts(logs, subject)
     except (StoreError, OSError, duckdb.Error) as error:
         return [str(error)]
@@ -70,6 +73,7 @@ async def run_child_in_place(module: str, logs: Path, subject: Any) -> list[str]
 
 NODE_PATCHES = {
     "garrison.history.copies.holder:run_history_child_process": run_child_in_place,
+    "garrison.history.copies.mirror_client:run_history_child_process": run_child_in_place,
     "garrison.history.copies.source:run_history_child_process": run_child_in_place,
     "garrison.access.passwords:hash_password": lambda password, salt: salt.hex(),
     "garrison.access.store:new_key_pair": cache(new_key_pair),

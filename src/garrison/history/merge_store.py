@@ -74,9 +74,8 @@ def _copy_events(
     database.duck.execute(f"COPY (FROM {PARQUET}) TO '{target}' ({_FORMAT})", [paths])
     indexes = [folder.read_word_index(segment) for segment in segments]
     words = set(b" ".join(filter(None, indexes)).split())
-    if any(
-        map(lacks_decoded_words, filter(None, indexes))
-    ):  # else a newer segment would vouch for an older one
+    # Without this, a newer segment would vouch for an older one.
+    if any(map(lacks_decoded_words, filter(None, indexes))):
         words.discard(HAS_DECODED_TEXTS)
     keys = [folder.read_sidecar_file(segment, ID_INDEX_SUFFIX) for segment in segments]
     return WrittenFile(

@@ -30,17 +30,18 @@ from garrison.history.folder_store import (
     FILE_MODE,
     FOLDER_MODE,
     SegmentFolder,
+    compute_file_crc32,
     ensure_history_root,
     file_lock,
     list_segment_folders,
 )
 from garrison.history.segments import (
     MAX_MS,
+    SEALED,
     Segment,
     find_replaced_segments,
     group_by_source_log_file,
     parse_segment_name,
-    select_active_segments,
 )
 from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 
@@ -159,14 +160,13 @@ class CopyStore:
 
     def compare_checksum(self, file: OpenFile, trailer: bytes) -> bool:
         """Return True if the mirrored file has the CRC-32 of the node's gzip `trailer`. Else set it aside."""
-        mirrored, crc = read_log_file_metadata(self.mirror / file.path), 0
+        mirrored = read_log_file_metadata(self.mirror / file.path)
         if mirrored.is_compressed:
             with mirrored.path.open("rb") as packed:
                 packed.seek(-GZIP_TRAILER_BYTES, os.SEEK_END)
                 crc = int.from_bytes(packed.read(4), "little")
         else:
-            for block in mirrored.read_blocks(0, mirrored.size_bytes):
-                crc = zlib.crc32(block, crc)
+            crc = int(compute_file_crc32(mirrored.path), 16)
         if not (is_equal := crc == int.from_bytes(trailer[:4], "little")):
             self.set_aside(file)
         return is_equal
@@ -213,11 +213,34 @@ class CopyStore:
         plain.with_suffix(_PARTIAL_SUFFIX).unlink(missing_ok=True)
         for path in filter(Path.exists, (plain, plain.with_name(plain.name + GZIP_SUFFIX))):
             source = read_log_file_metadata(path).source
-            for segment in select_active_segments(self._segments.list_segments()):
+            for segment in self._list_sealed_segments():
                 if segment.source == source:  # else it would hide the new alerts at the same offsets
                     self._set_segment_aside(segment)
             self._move_to_diverged(path)
             self.end_takeover()
+
+    def list_replaced_files(self, remote: set[Segment], open_files: Collection[OpenFile]) -> list[str]:
+        """Return the segments and closed files whose bytes newer segments cover, as paths below the copy's folder.
+
+        `remote` are the node's segments. Only `comparer` can tell if they have the same alerts.
+        """
+        local = self._list_sealed_segments()
+        paths = map(self._segments.get_segment_path, find_replaced_segments(local, remote & local))
+        return [
+            str(path.relative_to(self.path)) for path in (*paths, *self._list_closed_files(open_files, 0))
+        ]
+
+    def set_aside_by_name(self, names: Collection[str]) -> None:
+        """Move files of `list_replaced_files` to `diverged/`, unless they are gone."""
+        for path in filter(Path.exists, map(self.path.joinpath, names)):
+            if segment := parse_segment_name(path.name):
+                self._set_segment_aside(segment)
+            else:
+                self._move_to_diverged(path)
+
+    def _list_sealed_segments(self) -> set[Segment]:
+        """Return also the segments that others overlap, because they may be from before the node went back."""
+        return {segment for segment in self._segments.list_segments() if segment.state == SEALED}
 
     def _move_to_diverged(self, path: Path) -> None:
         make_folder(self.diverged, FOLDER_MODE)
@@ -238,7 +261,7 @@ class CopyStore:
 
         `remote` are the node's segments, listed after it has named `open_files`.
         """
-        local = set(select_active_segments(self._segments.list_segments()))
+        local = self._list_sealed_segments()
         by_source, open_sources = group_by_source_log_file(remote), {file.source: file for file in open_files}
         for segment in local - remote - set(find_replaced_segments(local, remote)):
             is_in_file = segment.source in open_sources and self._has_lines_of(
@@ -262,8 +285,8 @@ class CopyStore:
     def _has_lines_of(self, segment: Segment, file: OpenFile) -> bool:
         """Return True if `file` reaches the end of `segment`, unless its plain mirror has another alert there.
 
-        A node that went back may have written other alerts at the same offsets. It writes only its newest file, which
-        is plain, and which the mirror has whole before the segments are compared.
+        A node that went back may have written other alerts at the same offsets. If the mirror cannot tell, the segment
+        stays, and `comparer` reads it when the node has sealed those bytes.
         """
         if _read_size(path := self.mirror / file.path) < segment.end:
             return segment.end <= file.size_bytes
@@ -306,20 +329,27 @@ class CopyStore:
     def delete_closed_files(self, open_files: tuple[OpenFile, ...], expired_ms: int) -> None:
         """Delete the mirrored files that the node no longer names, if segments cover them or they have expired."""
         wanted = {self.mirror / file.path for file in open_files}
-        segments = group_by_source_log_file(self._segments.list_segments())
-        closed = [
+        closed = self._list_closed_files(open_files, expired_ms) + [
             path
             for path in self.mirror.glob(f"alerts/*/*/*{_PARTIAL_SUFFIX}")
             if path.with_suffix(".json") not in wanted
         ]
-        for day_ms, path in list_log_paths(self.mirror, "alerts"):
-            if path not in wanted:
-                mirrored = read_log_file_metadata(path)
-                if day_ms < expired_ms or not mirrored.unsealed_ranges(segments.get(mirrored.source, [])):
-                    closed.append(mirrored.path)
         with file_lock(self.logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
             for path in closed if has_no_reader else ():
                 path.unlink()
+
+    def _list_closed_files(self, open_files: Collection[OpenFile], expired_ms: int) -> list[Path]:
+        wanted, closed = {self.mirror / file.path for file in open_files}, []
+        segments = group_by_source_log_file(self._segments.list_segments())
+        for day_ms, path in list_log_paths(self.mirror, "alerts"):
+            if path not in wanted:
+                try:
+                    mirrored = read_log_file_metadata(path)
+                except StoreError:
+                    continue  # it stays, and must not stop the comparison of the others
+                if day_ms < expired_ms or not mirrored.unsealed_ranges(segments.get(mirrored.source, [])):
+                    closed.append(mirrored.path)
+        return closed
 
     def count_unsealed_bytes(self) -> int:
         """Return the room that the mirrored and the diverged files take. Each counts as at least one block."""

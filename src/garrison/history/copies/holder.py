@@ -361,7 +361,9 @@ class CopyHolder:
         async def fetch() -> bool:
             client = SegmentClient(self._link, holder, original.node, original.key)
             for kind in KINDS if self._config.copies_events else KINDS[:1]:
-                await client.update_copy(SegmentFolder(self._logs, kind, original.key))
+                folder = SegmentFolder(self._logs, kind, original.key)
+                await client.update_copy(folder)
+                await client.remove_replaced(folder)
             # The cursors of an older copy would repeat alerts that the other holder delivers.
             await asyncio.to_thread(copy.store.save_positions, ())
             copy.info = original if self._config.copies_events else replace(original, events_until=0)

@@ -36,6 +36,7 @@ from garrison.history.copies.rpc import (
 )
 from garrison.history.copies.segment_client import SegmentClient
 from garrison.history.folder_store import SegmentFolder
+from garrison.history.keeper import run_history_child_process
 from garrison.history.segments import KINDS, SEALED, Segment
 
 POLL_INTERVAL_S = 1.0
@@ -255,7 +256,7 @@ class MirrorClient:
             if file not in self._stored_files:
                 offset = await asyncio.to_thread(self._store.find_resume_offset, file)
                 # The checksum of a day takes seconds. It is spared if the last round had the same file uncompressed.
-                if offset is None and file.as_uncompressed not in earlier:
+                if offset is None and not any(map(file.is_compression_of, earlier)):
                     await self._compare_checksum(file)
                     return False
                 while offset is not None:
@@ -309,8 +310,22 @@ class MirrorClient:
             raise StoreError("its open alert files", "they exceed <history><max_disk_percent>")
         self._unchecked_bytes = 0
 
+    async def _compare_replaced_files(self, tail: Tail, segments: set[Segment]) -> list[str]:
+        """Return the files whose bytes the node's `segments` cover with other alerts. Raises `StoreError`."""
+        store = self._store
+        if not (names := await asyncio.to_thread(store.list_replaced_files, segments, tail.files)):
+            return []
+        request = "\n".join(names).encode()
+        answers = await run_history_child_process("copies.comparer", store.logs, store.key, request=request)
+        if errors := set(answers).difference(names):
+            raise StoreError("the comparison of its segments", min(errors))
+        return answers
+
     async def _set_aside_lost_files(self, tail: Tail, segments: set[Segment]) -> None:
+        overwritten = await self._compare_replaced_files(tail, segments)
         async with self._changing:
+            if overwritten:
+                await asyncio.to_thread(self._store.set_aside_by_name, overwritten)
             assert self._tail is not None
             node, files = self._copy.node, (*tail.files, *self._tail.files)
             if not tail.has_more_files and not self._tail.has_more_files:
@@ -325,17 +340,20 @@ class MirrorClient:
         run = self._files_run
         client, pruned_until = SegmentClient(self._link, self._node, self._node, copy.info.key), {}
         for kind in KINDS if self._config.copies_events else KINDS[:1]:
-            pruned = await client.update_copy(SegmentFolder(logs, kind, copy.info.key))
+            folder = SegmentFolder(logs, kind, copy.info.key)
+            pruned = await client.update_copy(folder)
             pruned_until[kind] = max((segment.last_ms // 1000 + 1 for segment in pruned), default=0)
             if kind == "alerts":
                 copy.update(alerts_pruned_until=pruned_until[kind])
                 await self._set_aside_lost_files(tail, client.listed)
                 self._stored_past = tail.past
                 copy.update(compared_run=run or copy.info.compared_run)
+            await client.remove_replaced(folder)
         if self._config.copies_events and copy.info.events_until != FOREVER:
             events = await asyncio.to_thread(SegmentFolder(logs, "events", copy.info.key).list_segments)
             last_ms = max((segment.last_ms for segment in events if segment.state == SEALED), default=0)
             copy.update(events_until=last_ms // 1000, events_pruned_until=pruned_until["events"])
         expired_ms = int(read_time_for_ages(self._clock) - self._config.alerts.max_age_s) * 1000
         assert self._tail is not None
-        await asyncio.to_thread(self._store.delete_closed_files, self._tail.files, expired_ms)
+        # A file that was closed during this round is not compared yet.
+        await asyncio.to_thread(self._store.delete_closed_files, (*tail.files, *self._tail.files), expired_ms)

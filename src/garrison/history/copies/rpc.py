@@ -87,10 +87,12 @@ class OpenFile(Struct, frozen=True):
         """The path of the uncompressed file, relative to `logs/`."""
         return DayFile(stream=ALERTS_JSON, day=self.day, part=self.part).path
 
-    @property
-    def as_uncompressed(self) -> OpenFile:
-        """This file as it was just before its compression, if it has less than 4 GiB."""
-        return OpenFile(self.day, self.part, self.source, self.size_bytes)
+    def is_compression_of(self, earlier: OpenFile) -> bool:
+        """Return True if `earlier` is this file just before its compression. gzip stores a size modulo 4 GiB."""
+        size_bytes = earlier.size_bytes % 2**32
+        return not earlier.packed_bytes and self == OpenFile(
+            earlier.day, earlier.part, earlier.source, size_bytes, self.packed_bytes
+        )
 
     def count_appended_bytes(self, earlier: OpenFile) -> int:
         """Return the growth since the state `earlier`; 0 for another file, or for a compressed one."""

@@ -40,7 +40,10 @@ class SegmentClient:
         """The peer's segments at the last `update_copy`."""
 
     async def update_copy(self, folder: SegmentFolder) -> list[Segment]:
-        """Give a copy the peer's segments, newest first. Return those that this node's retention has deleted."""
+        """Give a copy the peer's segments, newest first. Return those that this node's retention has deleted.
+
+        The segments that they replace stay until `remove_replaced`.
+        """
         remote_segments = self.listed = await self._list_segments(folder.kind)
         local_segments = set(await asyncio.to_thread(folder.list_segments))
         pruned = []
@@ -49,8 +52,11 @@ class SegmentClient:
                 pruned.append(segment)
             else:
                 await self._fetch_segment(folder, segment)
-        await asyncio.to_thread(_remove_replaced_copies, folder, remote_segments)
         return pruned
+
+    async def remove_replaced(self, folder: SegmentFolder) -> None:
+        """Delete what the last `update_copy` has made needless, unless a search runs."""
+        await asyncio.to_thread(_remove_replaced_copies, folder, self.listed)
 
     async def refill(self, folder: SegmentFolder) -> None:
         """Add the peer's segments to this node's own history, unless it has or had their records."""
