@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gzip
 import os
+import shutil
 from datetime import date
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,7 +15,7 @@ from unittest.mock import Mock
 import pytest
 
 from garrison.alerts.cursor import FileMark, OutputCursor
-from garrison.config.model import HistoryConfig
+from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.coordination.dispatcher import Dispatcher, call_node
 from garrison.coordination.identity.history_info import CopyInfo
 from garrison.coordination.transfer import Transfers
@@ -22,6 +23,7 @@ from garrison.core.clock import SystemClock
 from garrison.core.errors import PeerError, Refused, StoreError
 from garrison.core.zstd import compress_quickly, decompress_exactly
 from garrison.history.copies import copy_store, mirror_client
+from garrison.history.copies.comparer import find_lost_files
 from garrison.history.copies.copy_store import CopyStore
 from garrison.history.copies.identity_store import FILE_NAME, read_identity
 from garrison.history.copies.mirror_client import HeldCopy, MirrorClient
@@ -31,7 +33,7 @@ from garrison.history.copies.source import HistorySource
 from garrison.history.folder_store import SegmentFolder, ensure_history_root
 from garrison.history.merge_store import merge_segments
 from garrison.history.source_logs import list_log_paths, read_log_file_metadata
-from garrison.history.upkeep_store import close_shortened_files
+from garrison.history.upkeep_store import close_shortened_files, delete_obsolete_files
 from tests.history.search.written import NOON
 from tests.history.test_copies import DirectLink
 from tests.history.written import seal_all, times_of, write_alerts
@@ -336,6 +338,77 @@ async def test_a_holder_without_room_for_the_mirror_returns_an_overwritten_segme
     await pair.catch_up()
     await pair.client.return_lost_alerts()
     assert times_of(pair.own) == [NOON, NOON + 1, NOON + 2, NOON + 3]
+
+
+@played
+async def test_an_older_segment_does_not_spare_a_longer_mirrored_file_its_comparison(tmp_path: Path) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
+    seal_all(pair.own)
+    write_alerts(pair.own, NOON + 3, NOON + 4)
+    await pair.catch_up()
+    go_back(pair.own, path, kept_lines=1)
+    for seconds in ([5], range(6, 11)):
+        write_alerts(pair.own, *(NOON + second for second in seconds))
+        seal_all(pair.own)
+    pair.notice_restart()
+    await pair.catch_up()
+    await pair.client.return_lost_alerts()
+    assert times_of(pair.own) == [NOON + second for second in range(11)]
+
+
+@played
+async def test_upkeep_counts_an_overlapped_segment_of_a_copy_and_leaves_it_for_its_comparison(
+    tmp_path: Path,
+) -> None:
+    pair, copy = Pair(tmp_path), SegmentFolder(tmp_path / "held", "alerts", KEY)
+    for seconds in ([0], [1, 2]):
+        path = write_alerts(pair.own, *(NOON + second for second in seconds))
+        seal_all(pair.own)
+    await pair.catch_up()
+    go_back(pair.own, path, kept_lines=1)
+    write_alerts(pair.own, NOON + 3)
+    seal_all(pair.own)
+    own = SegmentFolder(pair.own, "alerts")
+    merge_segments(own, sorted(own.list_segments()))
+    write_alerts(pair.own, NOON + 4, NOON + 5)
+    compress(path)
+    pair.notice_restart()
+    await pair.catch_up()
+    shutil.copytree(pair.held, tmp_path / "full")
+    delete_obsolete_files(pair.held, HistoryConfig(), int(NOON) * 1000)
+    assert [segment.records for segment in copy.list_segments()] == [2, 2]
+    delete_obsolete_files(
+        tmp_path / "full", HistoryConfig(alerts=RetentionConfig(max_bytes=1)), int(NOON) * 1000
+    )
+    assert not list((tmp_path / "full").rglob("*.parquet"))
+    seal_all(pair.own)
+    await pair.catch_up()
+    await pair.client.return_lost_alerts()
+    assert times_of(pair.own) == [NOON + second for second in range(6)]
+
+
+@played
+async def test_a_damaged_segment_of_the_holder_is_fetched_again_and_is_no_loss_of_the_node(
+    tmp_path: Path,
+) -> None:
+    pair, copy = Pair(tmp_path), SegmentFolder(tmp_path / "held", "alerts", KEY)
+    write_alerts(pair.own, NOON)
+    [segment] = seal_all(pair.own)
+    write_alerts(pair.own, NOON + 1)
+    await pair.catch_up()
+    os.truncate(copy.get_segment_path(segment), 10)
+    seal_all(pair.own)
+    with pytest.raises(StoreError, match="fetched again"):
+        await pair.catch_up()
+    assert await pair.catch_up() == [NOON, NOON + 1]
+    assert not pair.copy.store.diverged.exists() and not pair.list_mirrored_files()
+
+
+def test_a_mirrored_file_that_cannot_be_opened_does_not_pass_its_comparison(tmp_path: Path) -> None:
+    (CopyStore(tmp_path, KEY).mirror / "folder.json").mkdir(parents=True)
+    with pytest.raises(StoreError, match="Is a directory"):
+        list(find_lost_files(tmp_path, KEY, b"mirror/folder.json"))
 
 
 @pytest.mark.parametrize("oddity", ["none", "odd lines", "large file", "pruned segment"])

@@ -33,6 +33,7 @@ from garrison.history.segments import (
     KINDS,
     MAX_SEGMENT_BYTES,
     SEAL_BYTES,
+    SEALED,
     Segment,
     find_segments_needing_rebuild,
     group_by_source_log_file,
@@ -113,6 +114,17 @@ class FolderSurvey:
             for segment in find_segments_needing_rebuild(self.segments)
             if segment.source not in sources
         ]
+
+    def list_needed_segments(self) -> list[Segment]:
+        """Return the segments that no other one replaces.
+
+        A copy of alerts keeps each sealed segment until its holder has compared it with the newer ones.
+        """
+        if self.folder.owner and self.folder.kind == "alerts":
+            sealed = [segment for segment in self.segments if segment.state == SEALED]
+        else:
+            sealed = select_active_segments(self.segments)
+        return sealed + find_segments_needing_rebuild(self.segments)
 
     def oldest_record_ms(self) -> int:
         """Return the timestamp of the oldest record in milliseconds, or 0 if there are no records."""
@@ -196,7 +208,7 @@ def _delete_expired_history_file(path: Path, folders: list[SegmentFolder]) -> No
 
 def _remove_replaced_segments(survey: FolderSurvey) -> None:
     folder, sources = survey.folder, {file.source for file in survey.files}
-    needed = {*select_active_segments(survey.segments), *find_segments_needing_rebuild(survey.segments)}
+    needed = set(survey.list_needed_segments())
     for segment in survey.segments:
         is_needed_tombstone = segment.state == GONE and bool(
             segment.source in sources or folder.owner or survey.read_errors
@@ -222,10 +234,7 @@ def _list_files_under_retention(survey: FolderSurvey) -> list[StoredFile]:
     Closed event logs that are not yet converted to Parquet count too, so that a failing conversion cannot fill the disk.
     """
     folder, stored_files = survey.folder, []
-    for segment in (
-        *select_active_segments(survey.segments),
-        *find_segments_needing_rebuild(survey.segments),
-    ):
+    for segment in survey.list_needed_segments():
         size = folder.get_size_bytes(segment)
         stored_files.append(
             StoredFile(

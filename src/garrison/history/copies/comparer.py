@@ -2,16 +2,19 @@
 
 A node that went back in time has written other alerts at the same offsets. So a segment that covers the bytes of a
 file or of another segment need not have its alerts. The request has one path of the copy in each line. The process
-sends back each path whose alerts the other segments lack.
+sends back each path whose alerts the other segments lack, and one message for an error.
 """
 
 from __future__ import annotations
 
 import fcntl
+import gzip
 import sys
+import zlib
 from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import closing
+from itertools import filterfalse
 from pathlib import Path
 
 import duckdb
@@ -29,7 +32,8 @@ _SELECT = 'SELECT epoch_ms("@timestamp") AS at_ms, hash(record) AS digest FROM'
 def find_lost_files(logs: Path, key: str, request: bytes) -> Iterator[str]:
     """Yield the lines of `request` whose files have an alert that no other segment of the copy has.
 
-    A line is the path of a segment or of a mirrored file, relative to the folder of the copy.
+    A line is the path of a segment or of a mirrored file, relative to the folder of the copy. Raises `StoreError`
+    if a later attempt may succeed.
     """
     folder, names = SegmentFolder(logs, "alerts", key), request.decode().splitlines()
     paths = {folder.path.parent / name: name for name in names}
@@ -41,10 +45,12 @@ def find_lost_files(logs: Path, key: str, request: bytes) -> Iterator[str]:
             try:
                 _load_alerts(database, path)
                 is_lost = not _has_loaded_alerts(database, folder, others)
-            except StoreError:
-                is_lost = False  # the node would refuse an unreadable alert file
+            except StoreError as error:
+                if not isinstance(error.__cause__, EOFError | zlib.error | gzip.BadGzipFile):
+                    raise
+                is_lost = False  # the node would refuse a damaged alert file
             except duckdb.Error:
-                is_lost = True  # a damaged segment proves nothing, and a needless return does no harm
+                is_lost = True  # nothing is proven, and a needless return does no harm
             if is_lost:
                 yield name
 
@@ -69,16 +75,22 @@ def _has_loaded_alerts(database: HistoryDatabase, folder: SegmentFolder, segment
     [(first_ms, last_ms)] = database.duck.execute("SELECT min(at_ms), max(at_ms) FROM former").fetchall()
     if first_ms is None:
         return True
-    paths = escape_glob_paths(
-        folder.get_segment_path(segment)
+    needed = [
+        segment
         for segment in segments
         if segment.state == SEALED and segment.first_ms <= last_ms and first_ms <= segment.last_ms
-    )
+    ]
+    for damaged in filterfalse(folder.verify_checksum, needed):
+        raise StoreError(damaged.name, "the segment is damaged, and is fetched again")
+    paths = escape_glob_paths(map(folder.get_segment_path, needed))
     query = f"SELECT digest FROM former EXCEPT SELECT digest FROM ({_SELECT} {PARQUET}) WHERE at_ms BETWEEN ? AND ?"
     return bool(paths) and not database.duck.execute(query, [paths, first_ms, last_ms]).fetchone()
 
 
 if __name__ == "__main__":
     parent = begin_child()
-    for lost in find_lost_files(Path(sys.argv[1]), sys.argv[2], parent.receive()):
-        parent.send(lost.encode())
+    try:
+        for lost in find_lost_files(Path(sys.argv[1]), sys.argv[2], parent.receive()):
+            parent.send(lost.encode())
+    except (StoreError, OSError) as fault:
+        parent.send(str(fault).encode(errors="replace"))

@@ -43,7 +43,7 @@ from garrison.history.segments import (
     group_by_source_log_file,
     parse_segment_name,
 )
-from garrison.history.source_logs import list_log_paths, read_log_file_metadata
+from garrison.history.source_logs import SourceLogFile, list_log_paths, read_log_file_metadata
 
 log = logging.getLogger(__name__)
 
@@ -225,10 +225,15 @@ class CopyStore:
         `remote` are the node's segments. Only `comparer` can tell if they have the same alerts.
         """
         local = self._list_sealed_segments()
-        paths = map(self._segments.get_segment_path, find_replaced_segments(local, remote & local))
-        return [
-            str(path.relative_to(self.path)) for path in (*paths, *self._list_closed_files(open_files, 0))
+        paths = list(map(self._segments.get_segment_path, find_replaced_segments(local, remote & local)))
+        # An older segment can hide the node's, so those are also tried alone.
+        coverings = list(map(group_by_source_log_file, (self._segments.list_segments(), remote & local)))
+        paths += [
+            file.path
+            for _, file in self._list_closed_files(open_files)
+            if not all(file.unsealed_ranges(segments.get(file.source, [])) for segments in coverings)
         ]
+        return [str(path.relative_to(self.path)) for path in paths]
 
     def set_aside_by_name(self, names: Collection[str]) -> None:
         """Move files of `list_replaced_files` to `diverged/`, unless they are gone."""
@@ -269,18 +274,12 @@ class CopyStore:
             )
             if segment.last_ms > deleted_until_ms and not is_in_file:
                 self._set_segment_aside(segment)
-        wanted = {self.mirror / file.path for file in open_files}
-        for _, path in list_log_paths(self.mirror, "alerts"):
-            if path not in wanted:
-                try:
-                    file = read_log_file_metadata(path)
-                except StoreError:
-                    continue  # it has nothing to return, and must not stop the comparison of the others
-                if (
-                    file.unsealed_ranges(by_source.get(file.source, []))
-                    and (file.read_line_time_ms(0) or MAX_MS) > deleted_until_ms
-                ):
-                    self._move_to_diverged(file.path)
+        for _, file in self._list_closed_files(open_files):
+            if (
+                file.unsealed_ranges(by_source.get(file.source, []))
+                and (file.read_line_time_ms(0) or MAX_MS) > deleted_until_ms
+            ):
+                self._move_to_diverged(file.path)
 
     def _has_lines_of(self, segment: Segment, file: OpenFile) -> bool:
         """Return True if `file` reaches the end of `segment`, unless its plain mirror has another alert there.
@@ -326,29 +325,35 @@ class CopyStore:
             if path.exists() and (size_bytes := read_log_file_metadata(path).size_bytes) < _read_size(path):
                 os.truncate(path, size_bytes)
 
-    def delete_closed_files(self, open_files: tuple[OpenFile, ...], expired_ms: int) -> None:
-        """Delete the mirrored files that the node no longer names, if segments cover them or they have expired."""
+    def delete_closed_files(
+        self, open_files: tuple[OpenFile, ...], compared: Collection[str], expired_ms: int
+    ) -> None:
+        """Delete the mirrored files that the node no longer names, if segments have their alerts or they have expired.
+
+        `compared` are the paths of `list_replaced_files` that `comparer` has passed.
+        """
         wanted = {self.mirror / file.path for file in open_files}
-        closed = self._list_closed_files(open_files, expired_ms) + [
+        closed = [
             path
             for path in self.mirror.glob(f"alerts/*/*/*{_PARTIAL_SUFFIX}")
             if path.with_suffix(".json") not in wanted
+        ]
+        closed += [
+            file.path
+            for day_ms, file in self._list_closed_files(open_files)
+            if day_ms < expired_ms or str(file.path.relative_to(self.path)) in compared
         ]
         with file_lock(self.logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
             for path in closed if has_no_reader else ():
                 path.unlink()
 
-    def _list_closed_files(self, open_files: Collection[OpenFile], expired_ms: int) -> list[Path]:
+    def _list_closed_files(self, open_files: Collection[OpenFile]) -> list[tuple[int, SourceLogFile]]:
+        """Return the day and the state of each mirrored file that is not among `open_files`."""
         wanted, closed = {self.mirror / file.path for file in open_files}, []
-        segments = group_by_source_log_file(self._segments.list_segments())
         for day_ms, path in list_log_paths(self.mirror, "alerts"):
             if path not in wanted:
-                try:
-                    mirrored = read_log_file_metadata(path)
-                except StoreError:
-                    continue  # it stays, and must not stop the comparison of the others
-                if day_ms < expired_ms or not mirrored.unsealed_ranges(segments.get(mirrored.source, [])):
-                    closed.append(mirrored.path)
+                with suppress(StoreError):  # a search names it, and it must not stop the work on the others
+                    closed.append((day_ms, read_log_file_metadata(path)))
         return closed
 
     def count_unsealed_bytes(self) -> int:

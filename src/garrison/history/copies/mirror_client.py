@@ -310,22 +310,21 @@ class MirrorClient:
             raise StoreError("its open alert files", "they exceed <history><max_disk_percent>")
         self._unchecked_bytes = 0
 
-    async def _compare_replaced_files(self, tail: Tail, segments: set[Segment]) -> list[str]:
-        """Return the files whose bytes the node's `segments` cover with other alerts. Raises `StoreError`."""
+    async def _compare_replaced_files(self, tail: Tail, segments: set[Segment]) -> set[str]:
+        """Return the files whose alerts the node's `segments` have. Set the other covered files aside."""
         store = self._store
         if not (names := await asyncio.to_thread(store.list_replaced_files, segments, tail.files)):
-            return []
+            return set()
         request = "\n".join(names).encode()
         answers = await run_history_child_process("copies.comparer", store.logs, store.key, request=request)
         if errors := set(answers).difference(names):
             raise StoreError("the comparison of its segments", min(errors))
-        return answers
+        async with self._changing:
+            await asyncio.to_thread(store.set_aside_by_name, answers)
+        return set(names).difference(answers)
 
     async def _set_aside_lost_files(self, tail: Tail, segments: set[Segment]) -> None:
-        overwritten = await self._compare_replaced_files(tail, segments)
         async with self._changing:
-            if overwritten:
-                await asyncio.to_thread(self._store.set_aside_by_name, overwritten)
             assert self._tail is not None
             node, files = self._copy.node, (*tail.files, *self._tail.files)
             if not tail.has_more_files and not self._tail.has_more_files:
@@ -345,6 +344,7 @@ class MirrorClient:
             pruned_until[kind] = max((segment.last_ms // 1000 + 1 for segment in pruned), default=0)
             if kind == "alerts":
                 copy.update(alerts_pruned_until=pruned_until[kind])
+                compared = await self._compare_replaced_files(tail, client.listed)
                 await self._set_aside_lost_files(tail, client.listed)
                 self._stored_past = tail.past
                 copy.update(compared_run=run or copy.info.compared_run)
@@ -355,5 +355,4 @@ class MirrorClient:
             copy.update(events_until=last_ms // 1000, events_pruned_until=pruned_until["events"])
         expired_ms = int(read_time_for_ages(self._clock) - self._config.alerts.max_age_s) * 1000
         assert self._tail is not None
-        # A file that was closed during this round is not compared yet.
-        await asyncio.to_thread(self._store.delete_closed_files, (*tail.files, *self._tail.files), expired_ms)
+        await asyncio.to_thread(self._store.delete_closed_files, self._tail.files, compared, expired_ms)
