@@ -7,7 +7,6 @@ a leak. The rest then has few events, and shows the growth by timers, reads, new
 from __future__ import annotations
 
 import argparse
-import os
 import shutil
 import signal
 import sys
@@ -16,7 +15,6 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from garrison.bench.usage_reader import read_process_tree_usage
 from tests.chaos.faults import FaultRecord, freeze_master
 from tests.chaos.stage import ClusterUnhealthy, Stage
 from tests.network.hosts import Namespaces, why_no_namespaces
@@ -118,11 +116,8 @@ class LeakRun(SoakRun):
     def _disturb(self) -> None:
         """Replace the master, and break all connections of agents. No process of the product ends."""
         stage, fault = self._stage, FaultRecord("a new master", began=time.time())
-        assert stage.balancer is not None and stage.balancer.process is not None
         freeze_master(stage, fault)
-        nginx = stage.balancer.process.pid
-        for worker in read_process_tree_usage([nginx]).keys() - {nginx}:
-            os.kill(worker, signal.SIGKILL)
+        self._break_connections()
         stage.until(stage.master, 90, "a master", pause_s=1.0)
         fault.well = time.time()
         self._faults.append(fault)

@@ -19,7 +19,7 @@ MIN_LEAK_MB = 1.0
 """A smaller rise in one period is noise, because Python takes memory in steps of 1 MiB."""
 MIN_RISES = 4
 WARM_UP_S = 2700.0
-"""At the run's rate, a node's filter of repeated events and an engine's open block take this long to fill."""
+"""With a third of the load, a node's filter of repeated events and an engine's open block take this long to fill."""
 COLUMNS = 12
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import os
+import signal
 import subprocess
 import time
 from collections import Counter
@@ -10,11 +12,13 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
+from garrison.bench.usage_reader import read_process_tree_usage
 from garrison.demo.advisories import write_advisories
 from garrison.demo.hosts import CVE, DemoHosts
 from garrison.demo.stage import DemoStage
 from tests.chaos.faults import FAULTS, FaultRecord, delay, distant_worker, loss, read_only_disk
 from tests.chaos.play import cause_fault
+from tests.chaos.recovery import WELL_WITHIN_S
 from tests.chaos.report import as_text
 from tests.chaos.stage import GARRISON, NODES, ClusterUnhealthy, Stage
 from tests.equivalence.scenario import DECODERS
@@ -35,6 +39,7 @@ FAULT_ORDER = sorted(
 KILLS = [name for name in FAULTS if "kill" in name or "switched off" in name]
 """These faults strike only once, so that all processes live long enough for a verdict on their memory."""
 ARRIVED_WITHIN_S = 120.0
+SPREAD_ATTEMPTS, RECONNECT_S = 3, 10.0
 PROFILE_EVERY = 2
 """Periods from one heap profile to the next."""
 FAULT_MARGIN_S = 15.0
@@ -116,6 +121,7 @@ class SoakRun:
                 if period % PROFILE_EVERY == 0 and period * self._period_s >= memory.WARM_UP_S:
                     self._read_holders()
                 self._faults.append(cause_fault(self._stage, name, self._say))
+                self._spread_agents()
             self._sleep_until(self._duration_s)
         except ClusterUnhealthy as error:
             self.failures.append(str(error))
@@ -141,6 +147,29 @@ class SoakRun:
     def close(self) -> None:
         self._load.stop()
         self._stage.close()
+
+    def _spread_agents(self) -> None:
+        """Give each node its share of the agents again, because nginx never moves a connection.
+
+        Some tables of a node fill by events. A node without agents would pass as flat, and would fill them only after
+        its warm-up, when a later fault sends it agents.
+        """
+        for attempt in range(SPREAD_ATTEMPTS + 1):
+            counts = [len(self._stage.served_by(name)) for name in NODES]
+            if min(counts) >= AGENTS // len(NODES) or attempt == SPREAD_ATTEMPTS:
+                break
+            self._break_connections()
+            time.sleep(RECONNECT_S)
+            self._stage.until_well(WELL_WITHIN_S, "all well after the agents have connected again")
+        self._say(f"    agents of the nodes: {counts}, after {attempt} new connections of each")
+
+    def _break_connections(self) -> None:
+        """Make all agents connect again. nginx replaces its workers, and lets the nodes take turns."""
+        balancer = self._stage.balancer
+        assert balancer is not None and balancer.process is not None
+        nginx = balancer.process.pid
+        for worker in read_process_tree_usage([nginx]).keys() - {nginx}:
+            os.kill(worker, signal.SIGKILL)
 
     def _read_holders(self) -> None:
         """Note what holds the memory of each node. A copy of the process counts, so no garbage is collected."""
