@@ -17,7 +17,7 @@ from garrison.core.errors import Refused
 from garrison.registry.group_settings import GroupSettings
 from garrison.registry.memberships import SavedMemberships
 from garrison.registry.rollback_store import hold_revocations
-from garrison.registry.token import EnrollmentToken, TokenChanges
+from garrison.registry.token import INVALID_TOKEN, StoredToken, TokenChanges
 from garrison.registry.token_store import TokenStore
 from tests.registry.test_store import Node, order, running
 from tests.registry.test_token_store import create_token
@@ -162,21 +162,41 @@ async def test_a_token_whose_uses_the_engine_lost_is_used_up_and_others_stay(tmp
 
 
 @played
+async def test_a_node_refuses_a_revoked_token_before_it_has_repeated_the_revocation(tmp_path: Path) -> None:
+    scene = Scene(tmp_path)
+    async with scene.worker() as worker:
+        text = await create_token(worker, "web")
+        (token,) = await worker.registry.tokens.list_tokens()
+        scene.take_snapshot()
+        await worker.registry.tokens.revoke(token.id)
+    async with scene.older_master() as master:
+        assert await master.registry.tokens.list_tokens() == [token]
+        # The worker's watch has ended, so it cannot have noticed the older engine.
+        with pytest.raises(Refused, match=INVALID_TOKEN):
+            await worker.registry.tokens.check(text)
+        assert await worker.registry.tokens.list_tokens() == []
+        async with scene.alarmed_worker():
+            assert await master.registry.tokens.list_tokens() == []
+
+
+@played
 async def test_a_node_goes_on_if_another_has_just_repeated_the_same_revocation(tmp_path: Path) -> None:
     hub = Hub()
     first, second = Node(hub, tmp_path, "n1"), Node(hub, tmp_path, "n2")
 
     class OvertakenStore(TokenStore):
-        async def list_tokens(self) -> list[EnrollmentToken]:
-            tokens = await super().list_tokens()
-            await second.registry.tokens.revoke(tokens[0].id)
+        async def read_stored(self) -> list[StoredToken]:
+            tokens = await super().read_stored()
+            await second.registry.tokens.revoke(tokens[0].token.id)
             return tokens
 
     async with running(first, second):
         await create_token(first, "web")
         (token,) = await first.registry.tokens.list_tokens()
         get_bucket, changes = first.registry.sync.get_bucket, TokenChanges(revoked=(token.id,))
-        store = OvertakenStore(get_bucket, first.clock, SystemEntropy())
+        store = OvertakenStore(
+            get_bucket, first.registry.sync.has_seen_revocation, first.clock, SystemEntropy()
+        )
         assert await hold_revocations(first.registry, store, await get_bucket(), (0, 0), changes)
         assert await first.registry.tokens.list_tokens() == []
 

@@ -116,7 +116,7 @@ async def _was_added_until(bucket: Bucket, agent: Agent, revision: int) -> bool:
 async def _hold_token_changes(tokens: TokenStore, changes: TokenChanges, known_until: int) -> bool:
     """End the tokens whose revocation or uses the bucket lacks, and return True if there were any."""
     has_any = False
-    for token in await tokens.list_tokens():
+    for token in (stored.token for stored in await tokens.read_stored()):
         if token.id in changes.revoked:
             has_any = True
             with suppress(Refused):  # another node has just repeated this revocation

@@ -81,7 +81,12 @@ class Registry(AgentTable):
         self._clock = clock
         self.local_copy = LocalCopyStore(home, clock, lambda: self.sync.build_local_copy())
         super().__init__(self.local_copy.is_stale.set)
-        self.tokens = TokenStore(lambda: self.sync.get_bucket(), clock, entropy)
+        self.tokens = TokenStore(
+            lambda: self.sync.get_bucket(),
+            lambda token_id: self.sync.has_seen_revocation(token_id),
+            clock,
+            entropy,
+        )
         self.sync: RegistrySync = RegistrySync(
             self,
             link,

@@ -1,6 +1,7 @@
 """Creates, checks, lists and revokes enrollment tokens.
 
-No node keeps a copy. Each check reads the cluster engine, so a revocation holds at once.
+No node keeps a copy. Each check reads the cluster engine, so a revocation holds at once. A node also refuses a token
+whose revocation it has seen, because an engine that went back in time has it until `rollback_store` has acted.
 """
 
 from __future__ import annotations
@@ -62,10 +63,17 @@ class CheckedToken(NamedTuple):
 
 
 class TokenStore:
-    """The enrollment tokens in the bucket `agents`."""
+    """The enrollment tokens in the bucket `agents`. `has_seen_revocation` takes the id of a token."""
 
-    def __init__(self, get_bucket: Callable[[], Awaitable[Bucket]], clock: Clock, entropy: Entropy) -> None:
+    def __init__(
+        self,
+        get_bucket: Callable[[], Awaitable[Bucket]],
+        has_seen_revocation: Callable[[int], bool],
+        clock: Clock,
+        entropy: Entropy,
+    ) -> None:
         self._get_bucket = get_bucket
+        self._has_seen_revocation = has_seen_revocation
         self._clock = clock
         self._entropy = entropy
         self._turns: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
@@ -116,6 +124,12 @@ class TokenStore:
 
     async def export_tokens(self) -> list[StoredToken]:
         """Return all tokens with the hashes of their secrets, oldest first."""
+        return [
+            stored for stored in await self.read_stored() if not self._has_seen_revocation(stored.token.id)
+        ]
+
+    async def read_stored(self) -> list[StoredToken]:
+        """Return the tokens that the engine has, also those whose revocation it has lost."""
         bucket = await self._get_bucket()
         ids, _ = await _read_index(bucket)
         return [checked.stored for checked in await _read_tokens(bucket, ids)]
@@ -153,7 +167,11 @@ class TokenStore:
             raise Refused(INVALID_TOKEN)
         token_id, secret = parsed
         checked = await _read_token(await self._get_bucket(), token_id)
-        if checked is None or not matches_digest(secret, checked.stored.digest):
+        if (
+            checked is None
+            or self._has_seen_revocation(token_id)
+            or not matches_digest(secret, checked.stored.digest)
+        ):
             raise Refused(INVALID_TOKEN)
         if checked.token.is_expired(self._clock.now().timestamp()):
             raise Refused("The enrollment token has expired")
