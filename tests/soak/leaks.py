@@ -70,7 +70,6 @@ class LeakRun(SoakRun):
     def _configure(self, internal_options: Sequence[str]) -> None:
         super()._configure(internal_options)
         profiles.add_probes(self._stage.agents.values())
-        profiles.add_engine_profilers(self._stage)
         for agent in self._stage.agents.values():
             path = agent.home / "etc/ossec.conf"
             path.write_text(path.read_text().replace("<disabled>no<", "<disabled>yes<", 1))  # the rate limit

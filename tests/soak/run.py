@@ -7,7 +7,6 @@ import os
 import signal
 import subprocess
 import time
-from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import Any
@@ -87,6 +86,7 @@ class SoakRun:
             with (node.home / "etc/local_internal_options.conf").open("a") as file:
                 file.writelines(f"{option}\n" for option in internal_options)
         profiles.add_probes(stage.nodes.values())
+        profiles.add_engine_profilers(stage)
         hosts = DemoHosts(DemoStage(stage.folder), GARRISON, None, is_live=False)
         for number, agent in enumerate(list(stage.agents.values())[:SCANNED_HOSTS]):
             hosts.create_host_files(number, agent.home)
@@ -172,7 +172,7 @@ class SoakRun:
             os.kill(worker, signal.SIGKILL)
 
     def _read_holders(self) -> None:
-        """Note what holds the memory of each node. A copy of the process counts, so no garbage is collected."""
+        """Note what holds the memory of each node and engine. A node's copy counts, so the node collects no garbage."""
         result = growth.Round(at=time.time() - self._began)
         for node in self._stage.nodes.values():
             for (name, pid), sizes in profiles.read_profiles(self._stage, node, with_holders=True).items():
@@ -278,11 +278,13 @@ class SoakRun:
         if not reads or time.time() - reads[-1]["ended"] > ARRIVED_WITHIN_S:
             self.failures.append("the reads of the API and the console have stopped")
         failed = [read for read in reads if not read["ok"]]
-        unexcused = Counter(
-            f"{read['kind']}: {read['why']}" for read in failed if not self._is_in_fault(read)
-        )
-        self.failures += [f"{count} x without a fault: {why}" for why, count in unexcused.most_common(5)]
-        counts["failed reads during a fault"] = len(failed) - unexcused.total()
+        unexcused = [read for read in failed if not self._is_in_fault(read)]
+        self.failures += [
+            f"{self._format_time(read['began'])} one of {len(unexcused)} failed reads without a fault: "
+            f"{read['kind']}: {read['why']}"
+            for read in unexcused[:10]
+        ]
+        counts["failed reads during a fault"] = len(failed) - len(unexcused)
         return as_text([[name, str(count)] for name, count in counts.items()], ["other work", "count"])
 
     def _is_in_fault(self, read: dict[str, Any]) -> bool:

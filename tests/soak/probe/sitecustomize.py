@@ -175,6 +175,9 @@ def _answer(connection: socket.socket) -> None:
     else:
         try:
             gc.disable()
+            # Else the copy would hold the locks of the process, and keep its closed connections open.
+            os.closerange(3, connection.fileno())
+            os.closerange(connection.fileno() + 1, os.sysconf("SC_OPEN_MAX"))
             connection.sendall(json.dumps(count_holders()).encode())
         except Exception:  # noqa: BLE001  the copy must never return into the product
             sys.excepthook(*sys.exc_info())
