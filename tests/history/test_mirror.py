@@ -32,6 +32,7 @@ from garrison.history.copies.sealer import seal_mirror
 from garrison.history.copies.source import HistorySource
 from garrison.history.folder_store import SegmentFolder, ensure_history_root
 from garrison.history.merge_store import merge_segments
+from garrison.history.segments import Segment
 from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 from garrison.history.upkeep_store import close_shortened_files, delete_obsolete_files
 from tests.history.search.written import NOON
@@ -403,6 +404,34 @@ async def test_a_damaged_segment_of_the_holder_is_fetched_again_and_is_no_loss_o
         await pair.catch_up()
     assert await pair.catch_up() == [NOON, NOON + 1]
     assert not pair.copy.store.diverged.exists() and not pair.list_mirrored_files()
+
+
+@played
+async def test_a_damaged_mirrored_file_is_replaced_with_a_warning(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    pair = Pair(tmp_path)
+    write_alerts(pair.own, *(NOON + second for second in range(2000)))
+    await pair.catch_up()
+    compress(*pair.list_mirrored_files())
+    [packed] = pair.list_mirrored_files()
+    content = packed.read_bytes()
+    packed.write_bytes(content[:-8] + bytes(4) + content[-4:])  # a wrong checksum
+    seal_all(pair.own)
+    write_alerts(pair.own, NOON + DAY_S)
+    assert len(await pair.catch_up()) == 2001 and not packed.exists()
+    assert f"{packed.name} in the copy of m2 is damaged" in caplog.text
+
+
+def test_only_a_tombstone_of_the_same_file_spares_alerts_their_comparison(tmp_path: Path) -> None:
+    store, copy = CopyStore(tmp_path, KEY), SegmentFolder(tmp_path, "alerts", KEY)
+    path = write_alerts(store.mirror, NOON)
+    request, at_ms = str(path.relative_to(copy.path.parent)), int(NOON) * 1000
+    for source, lost in (("0" * 16, [request]), (read_log_file_metadata(path).source, [])):
+        tombstone = copy.get_segment_path(Segment(at_ms, at_ms, 1, 0, source, 0, 1, state="gone"))
+        tombstone.parent.mkdir(parents=True, exist_ok=True)
+        tombstone.touch()
+        assert list(find_lost_files(tmp_path, KEY, request.encode())) == lost
 
 
 def test_a_mirrored_file_that_cannot_be_opened_does_not_pass_its_comparison(tmp_path: Path) -> None:

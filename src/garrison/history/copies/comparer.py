@@ -2,7 +2,8 @@
 
 A node that went back in time has written other alerts at the same offsets. So a segment that covers the bytes of a
 file or of another segment need not have its alerts. The request has one path of the copy in each line. The process
-sends back each path whose alerts the other segments lack, and one message for an error.
+sends back each path whose alerts the other segments lack, and one message for an error. A damaged gzip file comes back
+behind `UNREADABLE`: nothing can be proven of it, and the node would refuse it.
 """
 
 from __future__ import annotations
@@ -21,9 +22,10 @@ import duckdb
 
 from garrison.core.errors import StoreError
 from garrison.core.process import begin_child
+from garrison.history.copies.copy_store import UNREADABLE
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder, file_lock
-from garrison.history.segments import GONE, NO_END, SEALED, Segment
+from garrison.history.segments import GONE, NO_END, SEALED, Segment, parse_segment_name
 from garrison.history.source_logs import BLOCK_BYTES, read_log_file_metadata
 
 _SELECT = 'SELECT epoch_ms("@timestamp") AS at_ms, hash(record) AS digest FROM'
@@ -43,34 +45,40 @@ def find_lost_files(logs: Path, key: str, request: bytes) -> Iterator[str]:
         ]
         for path, name in paths.items():
             try:
-                _load_alerts(database, path)
-                is_lost = not _has_loaded_alerts(database, folder, others)
+                source = _load_alerts(database, path)
+                if not _has_loaded_alerts(database, folder, others, source):
+                    yield name
             except StoreError as error:
                 if not isinstance(error.__cause__, EOFError | zlib.error | gzip.BadGzipFile):
                     raise
-                is_lost = False  # the node would refuse a damaged alert file
+                yield UNREADABLE + name
             except duckdb.Error:
-                is_lost = True  # nothing is proven, and a needless return does no harm
-            if is_lost:
-                yield name
+                yield name  # nothing is proven, and a needless return does no harm
 
 
-def _load_alerts(database: HistoryDatabase, path: Path) -> None:
-    """Fill the table `former`. The end of a mirrored file is enough, because a node that goes back loses an end."""
+def _load_alerts(database: HistoryDatabase, path: Path) -> str:
+    """Return the id of the log file that `path` came from, and fill the table `former` with its alerts.
+
+    The end of a mirrored file is enough, because a node that goes back loses an end.
+    """
     create = f"CREATE OR REPLACE TABLE former AS {_SELECT}"
-    if path.suffix == f".{SEALED}":
+    if segment := parse_segment_name(path.name):
         database.duck.execute(f"{create} {PARQUET}", [escape_glob_paths([path])])
-        return
+        return segment.source
     file = read_log_file_metadata(path)
     begin, end = (0, NO_END) if file.is_compressed else (file.size_bytes - 2 * BLOCK_BYTES, file.size_bytes)
     # A cut line at the beginning is no record.
     database.load_scratch_table("alerts", b"".join(deque(file.read_blocks(max(0, begin), end), maxlen=2)))
     database.duck.execute(f"{create} {database.scratch_table}")
+    return file.source
 
 
-def _has_loaded_alerts(database: HistoryDatabase, folder: SegmentFolder, segments: Sequence[Segment]) -> bool:
+def _has_loaded_alerts(
+    database: HistoryDatabase, folder: SegmentFolder, segments: Sequence[Segment], source: str
+) -> bool:
     """Return True if `segments` have all alerts of the table `former` that the holder's retention has not deleted."""
-    deleted_until_ms = max((segment.last_ms for segment in segments if segment.state == GONE), default=0)
+    deleted = (segment for segment in segments if segment.state == GONE and segment.source == source)
+    deleted_until_ms = max((segment.last_ms for segment in deleted), default=0)
     database.duck.execute("DELETE FROM former WHERE at_ms <= ?", [deleted_until_ms])
     [(first_ms, last_ms)] = database.duck.execute("SELECT min(at_ms), max(at_ms) FROM former").fetchall()
     if first_ms is None:

@@ -49,6 +49,8 @@ log = logging.getLogger(__name__)
 
 MIN_FREE_BYTES = 2 << 30
 """A holder copies nothing that would leave less room than this, or than a tenth of a small disk."""
+UNREADABLE = "unreadable "
+"""The comparer puts this before the path of a mirrored file that is damaged."""
 GZIP_TRAILER_BYTES = 8
 """The end of a gzip file: the CRC-32 of its content, and its size (RFC 1952)."""
 _PARTIAL_SUFFIX = ".gz-part"

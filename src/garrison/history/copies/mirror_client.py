@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 import shutil
 from dataclasses import replace
@@ -20,7 +21,7 @@ from garrison.core.errors import GarrisonError, PeerError, StoreError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, run_concurrently, sleep_or_stop
 from garrison.core.zstd import compress_quickly, decompress_exactly
-from garrison.history.copies.copy_store import GZIP_TRAILER_BYTES, CopyStore, require_free_space
+from garrison.history.copies.copy_store import GZIP_TRAILER_BYTES, UNREADABLE, CopyStore, require_free_space
 from garrison.history.copies.ports import OutputPort
 from garrison.history.copies.rpc import (
     MAX_APPENDED_BYTES,
@@ -38,6 +39,8 @@ from garrison.history.copies.segment_client import SegmentClient
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.keeper import run_history_child_process
 from garrison.history.segments import KINDS, SEALED, Segment
+
+log = logging.getLogger(__name__)
 
 POLL_INTERVAL_S = 1.0
 SEGMENT_INTERVAL_S = 60.0
@@ -317,6 +320,14 @@ class MirrorClient:
             return set()
         request = "\n".join(names).encode()
         answers = await run_history_child_process("copies.comparer", store.logs, store.key, request=request)
+        for name in names:
+            if UNREADABLE + name in answers:
+                answers.remove(UNREADABLE + name)
+                log.warning(
+                    "%s in the copy of %s is damaged. The node's segments replace it without a comparison.",
+                    name,
+                    self._node,
+                )
         if errors := set(answers).difference(names):
             raise StoreError("the comparison of its segments", min(errors))
         async with self._changing:
