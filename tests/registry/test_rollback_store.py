@@ -180,6 +180,19 @@ async def test_a_node_refuses_a_revoked_token_before_it_has_repeated_the_revocat
 
 
 @played
+async def test_a_restore_leaves_out_a_token_that_was_revoked_since_the_backup(tmp_path: Path) -> None:
+    async with Scene(tmp_path).worker() as worker:
+        tokens = worker.registry.tokens
+        for name in ("web", "mail"):
+            await create_token(worker, name)
+        revoked, kept = backup = await tokens.export_tokens()
+        await tokens.revoke(revoked.token.id)
+        await worker.registry.enroll(order("web01"))  # the node has then read all earlier writes
+        assert await tokens.import_tokens(backup) == [revoked.token.id]
+        assert await tokens.read_stored() == [kept]
+
+
+@played
 async def test_a_node_goes_on_if_another_has_just_repeated_the_same_revocation(tmp_path: Path) -> None:
     hub = Hub()
     first, second = Node(hub, tmp_path, "n1"), Node(hub, tmp_path, "n2")

@@ -134,17 +134,22 @@ class TokenStore:
         ids, _ = await _read_index(bucket)
         return [checked.stored for checked in await _read_tokens(bucket, ids)]
 
-    async def import_tokens(self, tokens: Sequence[StoredToken]) -> None:
-        """Add the tokens of a backup whose ids are free. Raises `Refused` if there would be too many."""
+    async def import_tokens(self, tokens: Sequence[StoredToken]) -> list[int]:
+        """Return the ids of a backup's tokens that were revoked since, and add the others whose ids are free.
+
+        Raises `Refused` if there would be too many.
+        """
         bucket = await self._get_bucket()
         ids, revision = await _read_index(bucket)
-        new = {stored.token.id: stored for stored in tokens if stored.token.id not in ids}
+        revoked = [stored.token.id for stored in tokens if self._has_seen_revocation(stored.token.id)]
+        new = {stored.token.id: stored for stored in tokens if stored.token.id not in {*ids, *revoked}}
         if len(ids) + len(new) > MAX_TOKENS:
             raise Refused(f"the cluster would have more than {MAX_TOKENS} enrollment tokens", TOO_MANY_TOKENS)
         writes = [
             BucketWrite(key=token_key(key), value=encode(stored), revision=0) for key, stored in new.items()
         ]
         await bucket.write([*writes, _build_index_write([*ids, *new], revision)])
+        return revoked
 
     async def revoke(self, token_id: int) -> None:
         """Delete a token, even while agents use it. Raises `Refused` if it does not exist."""

@@ -133,7 +133,8 @@ class BackupCommands:
                     break
                 await self._clock.sleep(PUSH_CHECK_S)
         if state.tokens:
-            await self._deps.registry.tokens.import_tokens(state.tokens)
+            for token_id in await self._deps.registry.tokens.import_tokens(state.tokens):
+                log.warning("The restore leaves out the enrollment token %d, which was revoked.", token_id)
         written = [store for store in _RAW_STORES if state.entries.get(store.buckets[0])]
         for store in written:  # the marks come last, so that they never claim too much
             bucket = await link.open_bucket(store.buckets[0])
