@@ -100,7 +100,14 @@ def compare_lasting_holders(rounds: Sequence[Round]) -> str:
     """Return the holders that gained most, by minutes, in the processes that all rounds have."""
     if len(rounds) < 2:
         return "The run was too short to compare heap profiles."
-    return _compare_holders(rounds, list(rounds[0].holders), [f"{one.at / 60:.0f}" for one in rounds])
+    processes = [set(one.holders) for one in rounds]
+    lasting = set.intersection(*processes)
+    table = _compare_holders(rounds, sorted(lasting), [f"{one.at / 60:.0f}" for one in rounds])
+    compared, others = (
+        ", ".join(sorted({name for name, _ in group})) or "none"
+        for group in (lasting, set.union(*processes) - lasting)
+    )
+    return f"{table}\nCompared: {compared}.\nNot in all profiles, so left out: {others}."
 
 
 def _find_slope(positions: Sequence[float], values: Sequence[int]) -> float:

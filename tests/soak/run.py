@@ -161,6 +161,8 @@ class SoakRun:
             self._break_connections()
             time.sleep(RECONNECT_S)
             self._stage.until_well(WELL_WITHIN_S, "all well after the agents have connected again")
+        if not min(counts):
+            self.failures.append(f"a node has no agents, so its memory proves nothing: {counts}")
         self._say(f"    agents of the nodes: {counts}, after {attempt} new connections of each")
 
     def _break_connections(self) -> None:

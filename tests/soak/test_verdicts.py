@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.soak import attacks
-from tests.soak.growth import REQUIRED, Round, judge_phase
+from tests.soak.growth import REQUIRED, Round, compare_lasting_holders, judge_phase
 from tests.soak.memory import Sample, Trend, compute_trend
 from tests.soak.run import format_verdict
 
@@ -101,3 +101,9 @@ def test_the_holders_are_ranked_by_their_slope_and_not_by_the_last_round() -> No
     tables, _ = judge_phase(rounds, is_flood=True)
     rows = [[cell.strip() for cell in line.split("|")] for line in tables.splitlines()[-2:]]
     assert [(row[2], row[-2]) for row in rows] == [("leak", "+100"), ("cache", "+0")]
+
+
+def test_the_comparison_of_holders_names_a_process_that_missed_a_profile() -> None:
+    node, engine = ("m1 garrison node", 1), ("m1 nats-server", 2)
+    rounds = [Round(holders={node: {"a": 1}, engine: {"b": 1}}), Round(at=600, holders={node: {"a": 2}})]
+    assert compare_lasting_holders(rounds).endswith("left out: m1 nats-server.")
