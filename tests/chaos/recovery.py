@@ -20,7 +20,7 @@ OPERATOR_AFTER_S = 5.0
 """The operator follows an advice that has stood for this long, and each advice only once."""
 
 _COMMAND = re.compile(r"(?:run|then) garrison (cluster [a-z-]+(?: --[a-z-]+)*)")
-_DELETION = re.compile(r"delete (queue/\S+) if it is right")
+_DELETION = re.compile(r"delete (queue/\S+(?= if it is right)|logs/history/\S+\.damaged)")
 
 
 def wait_for_recovery(stage: Stage, witness: Witness, course: FaultRecord) -> float:

@@ -102,7 +102,11 @@ def test_maintenance_replaces_a_closed_event_spool_with_parquet_and_reports_a_co
     [sealed] = tmp_path.rglob("*.parquet")
     sealed.write_bytes(sealed.read_bytes().replace(b"hello", b"jello"))
     asyncio.run(keeper.run_maintenance())
-    assert f"{sealed.stem}.damaged" in keeper.problems[0]
+    named = tmp_path / keeper.problems[0].partition(" or delete logs/")[2]
+    assert named.name == f"{sealed.stem}.damaged"
+    named.unlink()
+    asyncio.run(keeper.run_maintenance())
+    assert keeper.problems == []
 
 
 def test_an_open_history_reader_protects_only_preexisting_spool_files_from_deletion(tmp_path: Path) -> None:

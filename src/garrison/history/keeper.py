@@ -196,7 +196,7 @@ class HistoryKeeper:
         self._needs_sealing = any(survey.find_files_to_seal(self._config.seal_after_s) for survey in surveys)
         self._needs_merging = any(survey.find_segments_to_merge() for survey in surveys)
         losses = [
-            f"logs/history/{survey.folder.kind}/{segment.path}"
+            f"logs/{survey.folder.get_segment_path(segment).relative_to(self._logs)}"
             for survey in surveys
             for segment in survey.find_unrecoverable_segments()
         ]
