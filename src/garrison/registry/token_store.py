@@ -134,6 +134,11 @@ class TokenStore:
         ids, _ = await _read_index(bucket)
         return [checked.stored for checked in await _read_tokens(bucket, ids)]
 
+    async def read_revoked_ids(self) -> list[int]:
+        """Return the ids of the last revoked tokens, at most `MAX_TOKENS`."""
+        ids, _ = await _read_ids(await self._get_bucket(), REVOKED_KEY)
+        return ids
+
     async def import_tokens(self, tokens: Sequence[StoredToken]) -> list[int]:
         """Return the ids of a backup's tokens that were revoked since, and add the others whose ids are free.
 
@@ -142,7 +147,8 @@ class TokenStore:
         bucket = await self._get_bucket()
         ids, revision = await _read_index(bucket)
         revoked = [stored.token.id for stored in tokens if self._has_seen_revocation(stored.token.id)]
-        new = {stored.token.id: stored for stored in tokens if stored.token.id not in {*ids, *revoked}}
+        skipped = {*ids, *revoked}
+        new = {stored.token.id: stored for stored in tokens if stored.token.id not in skipped}
         if len(ids) + len(new) > MAX_TOKENS:
             raise Refused(f"the cluster would have more than {MAX_TOKENS} enrollment tokens", TOO_MANY_TOKENS)
         writes = [
@@ -212,14 +218,17 @@ class TokenStore:
 
 
 async def _read_index(bucket: Bucket) -> tuple[list[int], int]:
-    entry = await bucket.get(INDEX_KEY)
+    return await _read_ids(bucket, INDEX_KEY)
+
+
+async def _read_ids(bucket: Bucket, key: str) -> tuple[list[int], int]:
+    entry = await bucket.get(key)
     return ([], 0) if entry is None else (decode(entry.value, list[int]), entry.revision)
 
 
 async def _build_revocation_write(bucket: Bucket, token_id: int) -> BucketWrite:
-    entry = await bucket.get(REVOKED_KEY)
-    ids = [*(decode(entry.value, list[int]) if entry else ()), token_id][-MAX_TOKENS:]
-    return BucketWrite(key=REVOKED_KEY, value=encode(ids), revision=entry.revision if entry else 0)
+    ids, revision = await _read_ids(bucket, REVOKED_KEY)
+    return BucketWrite(key=REVOKED_KEY, value=encode([*ids, token_id][-MAX_TOKENS:]), revision=revision)
 
 
 def _build_index_write(ids: list[int], revision: int) -> BucketWrite:

@@ -111,9 +111,11 @@ def test_a_new_cluster_gets_tokens_configuration_positions_tasks_and_gaps(
         )
         search = nodes.try_garrison("m1", "search")
         assert search.returncode == 1 and "alerts from" in search.stderr, search.stderr
-        succeed(nodes, "enrollment-tokens", "revoke", str(list_tokens(nodes)[0]["id"]))
-        assert "1 enrollment tokens were revoked" in succeed(nodes, "restore", str(backup))
-        assert list_tokens(nodes) == []
+        succeed(nodes, "enrollment-tokens", "revoke", token_id := str(list_tokens(nodes)[0]["id"]))
+        for options in ((), ("--revive",)):
+            report = succeed(nodes, "restore", str(backup), "--only", "enrollment-tokens", *options)
+            assert f"1 enrollment tokens were revoked since the backup, and stay so: {token_id}" in report
+            assert "restored" not in report and list_tokens(nodes) == []
 
 
 def test_a_backup_without_a_majority_fails_and_leaves_the_whole_one(tmp_path: Path) -> None:

@@ -81,6 +81,7 @@ from garrison.registry.takeover_store import (
     decode_saved_memberships,
     key_file_to_text,
 )
+from garrison.registry.token import StoredToken
 from garrison.upgrades.plan import end_task
 from garrison.upgrades.rpc import Task
 from garrison.upgrades.store import LAST_ID_KEY
@@ -106,7 +107,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--revive",
         action="store_true",
-        help="also add the files, purged agents and enrollment tokens that were removed since",
+        help="also add the files and purged agents that were removed since, and lost enrollment tokens",
     )
     parser.add_argument(
         "--replace-users",
@@ -415,12 +416,18 @@ def _restore_pushed_config(restore: _Restore) -> None:
 
 def _restore_enrollment_tokens(restore: _Restore) -> None:
     known = {stored.token.id for stored in restore.present.tokens}
-    tokens = [
-        stored
+    absent = {
+        stored.token.id: stored
         for stored in restore.saved.tokens
         if not (stored.token.id in known or stored.token.is_used_up or stored.token.is_expired(time.time()))
-    ]
-    names = [f"{stored.token.id} {stored.token.name}".strip() for stored in tokens]
+    }
+    if revoked := [absent.pop(key) for key in restore.present.revoked_token_ids if key in absent]:
+        restore.report.notes.append(
+            f"{len(revoked)} enrollment tokens were revoked since the backup, and stay so: "
+            + _join_names(_name_tokens(revoked))
+        )
+    tokens = list(absent.values())
+    names = _name_tokens(tokens)
     if restore.keeps(stores.ENROLLMENT_TOKENS):
         restore.note_removed("enrollment tokens were revoked or lost", names)
     elif tokens:
@@ -428,6 +435,10 @@ def _restore_enrollment_tokens(restore: _Restore) -> None:
         restore.note_added(
             f"With the uses that the backup has counted, {len(tokens)} enrollment tokens", names
         )
+
+
+def _name_tokens(tokens: Sequence[StoredToken]) -> list[str]:
+    return [f"{stored.token.id} {stored.token.name}".strip() for stored in tokens]
 
 
 def _restore_collector_positions(restore: _Restore) -> None:

@@ -100,6 +100,7 @@ class BackupCommands:
         return EngineState(
             pushed=decode_version(*max(versions.items())) if versions else None,
             tokens=await self._deps.registry.tokens.export_tokens(),
+            revoked_token_ids=await self._deps.registry.tokens.read_revoked_ids(),
             entries={store.buckets[0]: await self._read_bucket(store.buckets[0]) for store in _RAW_STORES},
         )
 

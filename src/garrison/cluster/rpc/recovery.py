@@ -53,10 +53,14 @@ class ImportAgents(Request[ImportOutcome], frozen=True):
 
 
 class EngineState(Struct, frozen=True, kw_only=True):
-    """The replicated state that has no export of its own. `entries` holds values by bucket and key."""
+    """The replicated state that has no export of its own. `entries` holds values by bucket and key.
+
+    `revoked_token_ids` names the revocations that the cluster remembers. A backup does not store them.
+    """
 
     pushed: ConfigVersion | None = None
     tokens: Sequence[StoredToken] = ()
+    revoked_token_ids: Sequence[int] = ()
     entries: Mapping[str, Mapping[str, bytes]] = {}
 
 
