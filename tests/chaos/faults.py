@@ -238,9 +238,10 @@ def full_disk(stage: Stage, course: FaultRecord) -> None:
     assert stage.disk is not None
     course.hit = stage.members[-1]
     stage.had_full_disk = True
-    stage.disk.fill()
     try:
-        time.sleep(12)
+        for _ in range(120):  # the node deletes files, and would rightly store again in their space
+            stage.disk.fill()
+            time.sleep(0.1)
         if stage.disk_folder == ".":
             _expect_named_disk(stage, course)
     finally:
@@ -267,7 +268,9 @@ def read_only_disk(stage: Stage, course: FaultRecord) -> None:
 
 def _expect_named_disk(stage: Stage, course: FaultRecord) -> None:
     status = stage.try_ask(course.hit, "cluster_status", 15.0)
-    if status is None or any(one["is_up"] for one in status["view"]["members"] if one["node"] == course.hit):
+    if status is None:
+        course.notes.append(f"FAULT: {course.hit} gives no status while it cannot store")
+    elif any(one["is_up"] for one in status["view"]["members"] if one["node"] == course.hit):
         course.notes.append(f"FAULT: {course.hit} counts as up while it cannot store")
 
 

@@ -281,8 +281,8 @@ class Disk:
         self._filler = folder / "filler"
 
     def fill(self) -> None:
-        """Use up all free space."""
-        with self._filler.open("wb", buffering=0) as file, contextlib.suppress(OSError):
+        """Use up all free space. A repetition takes the space that was freed since."""
+        with self._filler.open("ab", buffering=0) as file, contextlib.suppress(OSError):
             while file.write(b"\0" * 65536):
                 pass
         with self._filler.open("ab", buffering=0) as file, contextlib.suppress(OSError):
