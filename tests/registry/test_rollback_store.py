@@ -175,6 +175,8 @@ async def test_a_node_refuses_a_revoked_token_before_it_has_repeated_the_revocat
         with pytest.raises(Refused, match=INVALID_TOKEN):
             await worker.registry.tokens.check(text)
         assert await worker.registry.tokens.list_tokens() == []
+        assert await master.registry.tokens.read_revoked_ids() == []
+        assert await worker.registry.tokens.read_revoked_ids() == [token.id]
         async with scene.alarmed_worker():
             assert await master.registry.tokens.list_tokens() == []
 
@@ -208,7 +210,7 @@ async def test_a_node_goes_on_if_another_has_just_repeated_the_same_revocation(t
         (token,) = await first.registry.tokens.list_tokens()
         get_bucket, changes = first.registry.sync.get_bucket, TokenChanges(revoked=(token.id,))
         store = OvertakenStore(
-            get_bucket, first.registry.sync.has_seen_revocation, first.clock, SystemEntropy()
+            get_bucket, first.registry.sync.get_seen_revocations, first.clock, SystemEntropy()
         )
         assert await hold_revocations(first.registry, store, await get_bucket(), (0, 0), changes)
         assert await first.registry.tokens.list_tokens() == []

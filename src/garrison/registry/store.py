@@ -83,7 +83,7 @@ class Registry(AgentTable):
         super().__init__(self.local_copy.is_stale.set)
         self.tokens = TokenStore(
             lambda: self.sync.get_bucket(),
-            lambda token_id: self.sync.has_seen_revocation(token_id),
+            lambda: self.sync.get_seen_revocations(),
             clock,
             entropy,
         )

@@ -138,9 +138,9 @@ class RegistrySync:
             self._open_bucket = await self._link.open_bucket("agents")
         return self._open_bucket
 
-    def has_seen_revocation(self, token_id: int) -> bool:
-        """Return True if this node knows that the enrollment token was revoked."""
-        return token_id in self._tokens.revoked
+    def get_seen_revocations(self) -> tuple[int, ...]:
+        """Return the ids of the enrollment tokens that this node knows as revoked."""
+        return self._tokens.revoked
 
     def load_local_copy(self, local_copy: RegistryView) -> None:
         """Fill the table of agents from the copy on disk, before the cluster engine is read."""

@@ -63,17 +63,17 @@ class CheckedToken(NamedTuple):
 
 
 class TokenStore:
-    """The enrollment tokens in the bucket `agents`. `has_seen_revocation` takes the id of a token."""
+    """The enrollment tokens in the bucket `agents`. `get_seen_revocations` returns ids of tokens."""
 
     def __init__(
         self,
         get_bucket: Callable[[], Awaitable[Bucket]],
-        has_seen_revocation: Callable[[int], bool],
+        get_seen_revocations: Callable[[], Sequence[int]],
         clock: Clock,
         entropy: Entropy,
     ) -> None:
         self._get_bucket = get_bucket
-        self._has_seen_revocation = has_seen_revocation
+        self._get_seen_revocations = get_seen_revocations
         self._clock = clock
         self._entropy = entropy
         self._turns: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
@@ -125,7 +125,9 @@ class TokenStore:
     async def export_tokens(self) -> list[StoredToken]:
         """Return all tokens with the hashes of their secrets, oldest first."""
         return [
-            stored for stored in await self.read_stored() if not self._has_seen_revocation(stored.token.id)
+            stored
+            for stored in await self.read_stored()
+            if stored.token.id not in self._get_seen_revocations()
         ]
 
     async def read_stored(self) -> list[StoredToken]:
@@ -135,9 +137,9 @@ class TokenStore:
         return [checked.stored for checked in await _read_tokens(bucket, ids)]
 
     async def read_revoked_ids(self) -> list[int]:
-        """Return the ids of the last revoked tokens, at most `MAX_TOKENS`."""
+        """Return the ids of the last revoked tokens, also those whose revocation the engine has lost."""
         ids, _ = await _read_ids(await self._get_bucket(), REVOKED_KEY)
-        return ids
+        return sorted({*ids, *self._get_seen_revocations()})
 
     async def import_tokens(self, tokens: Sequence[StoredToken]) -> list[int]:
         """Return the ids of a backup's tokens that were revoked since, and add the others whose ids are free.
@@ -146,7 +148,7 @@ class TokenStore:
         """
         bucket = await self._get_bucket()
         ids, revision = await _read_index(bucket)
-        revoked = [stored.token.id for stored in tokens if self._has_seen_revocation(stored.token.id)]
+        revoked = [stored.token.id for stored in tokens if stored.token.id in self._get_seen_revocations()]
         skipped = {*ids, *revoked}
         new = {stored.token.id: stored for stored in tokens if stored.token.id not in skipped}
         if len(ids) + len(new) > MAX_TOKENS:
@@ -180,7 +182,7 @@ class TokenStore:
         checked = await _read_token(await self._get_bucket(), token_id)
         if (
             checked is None
-            or self._has_seen_revocation(token_id)
+            or token_id in self._get_seen_revocations()
             or not matches_digest(secret, checked.stored.digest)
         ):
             raise Refused(INVALID_TOKEN)
