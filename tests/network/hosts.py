@@ -282,12 +282,10 @@ class Disk:
 
     def fill(self) -> None:
         """Use up all free space. A repetition takes the space that was freed since."""
-        with self._filler.open("ab", buffering=0) as file, contextlib.suppress(OSError):
-            while file.write(b"\0" * 65536):
-                pass
-        with self._filler.open("ab", buffering=0) as file, contextlib.suppress(OSError):
-            while file.write(b"\0"):
-                pass
+        for size in (65536, 1):
+            with self._filler.open("ab", buffering=0) as file, contextlib.suppress(OSError):
+                while file.write(bytes(size)):
+                    pass
 
     def empty(self) -> None:
         """Undo `fill`."""
