@@ -41,6 +41,8 @@ class Node:
 
 @asynccontextmanager
 async def running(*nodes: Node) -> AsyncIterator[None]:
+    """Run the registries, from the moment at which each has read the engine. A restart needs a new `Node`."""
+    assert not any(node.registry.caught_up.is_set() for node in nodes), "a registry runs only once"
     stop = Stop()
     tasks = [start_task(node.registry.run(stop), name=node.home.root.name) for node in nodes]
     try:
@@ -357,6 +359,7 @@ def test_restarted_node_loads_its_local_snapshot_and_fetches_only_newer_changes(
             for number in range(5):
                 await one.registry.enroll(order(f"a{number}"))
             await until(lambda: len(two.registry.agents()) == 5)
+        one = Node(hub, tmp_path, "one", seed=8)
         async with running(one):
             await one.registry.change_groups("002", lambda before: ("web",))
             await one.registry.remove("005", purge=True)
