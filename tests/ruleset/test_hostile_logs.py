@@ -1,8 +1,8 @@
 """No hostile log makes a pattern of the starter ruleset slow.
 
 Each pattern runs on repetitions of its own pieces and of difficult characters, at the greatest length at which it can
-backtrack. RE2 searches longer logs in linear time. A pattern that RE2 cannot read must be anchored, because the engine
-would otherwise try each position of a long log on its own.
+backtrack. The linear engine searches longer logs. A pattern that it cannot read must be anchored, because PCRE2 would
+otherwise try each position of a long log.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 
-use crate::system::{Engine, Groups, Pcre2Code};
+use crate::system::{DEFAULT_MATCH_LIMIT, Engine, Extra, Groups, Pcre2Code};
 
 pub struct Fixed {
     source: Source,
@@ -57,9 +57,10 @@ impl Fixed {
                 Source::Text(text) => text.to_owned(),
                 Source::Built(build) => build(),
             };
-            Pcre2Code::compile(source.as_bytes(), self.is_anchored, true).expect("a valid expression")
+            Pcre2Code::compile(source.as_bytes(), self.is_anchored, Extra::Jit).expect("a valid expression")
         });
-        let groups = code.search(subject, start, Engine::Jit, true).expect("an expression that takes linear time")?;
+        let engine = Engine::Jit { match_limit: DEFAULT_MATCH_LIMIT };
+        let groups = code.search(subject, start, engine, true).expect("an expression that takes linear time")?;
         Some(Captures { subject, groups })
     }
 

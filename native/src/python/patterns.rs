@@ -10,7 +10,7 @@ use crate::json::{self, Json};
 use crate::patterns::literal::Subject;
 use crate::patterns::work_limit::WorkLimit;
 use crate::patterns::{self, Language};
-use crate::system::Pcre2Code;
+use crate::system::{Extra, Pcre2Code};
 
 pub fn add_to(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<Pattern>()?;
@@ -33,7 +33,7 @@ impl Pattern {
         let known = match language.as_str() {
             "osmatch" => Ok(Language::Osmatch),
             "osregex" => Ok(Language::Osregex),
-            "pcre2" => Pcre2Code::compile(&source.0, false, false).map(|_| Language::Pcre2),
+            "pcre2" => Pcre2Code::compile(&source.0, false, Extra::Nothing).map(|_| Language::Pcre2),
             "string" => Ok(Language::String),
             _ => Err(format!("unknown language {language}")),
         };

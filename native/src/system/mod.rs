@@ -1,12 +1,13 @@
 //! The calls into C: PCRE2 with its limits, the local time zone, the thread's CPU time and priority, sockets, and maps.
 //!
-//! This is the only module with `unsafe`. The crate `pcre2` cannot set a match limit, and the standard library has
-//! neither clock. Source: pcre2api(3), pcre2jit(3), localtime_r(3), clock_gettime(2), nice(2).
+//! This is the only module with `unsafe`. The crate `pcre2` has no match limit and no callouts, and the standard library
+//! has neither clock. Source: pcre2api(3), pcre2jit(3), pcre2callout(3), localtime_r(3), clock_gettime(2), nice(2).
 
 #![allow(unsafe_code)]
 
 pub mod sockets;
 
+use std::ffi::{c_int, c_void};
 use std::ops::Range;
 use std::path::Path;
 use std::ptr::{self, NonNull};
@@ -14,8 +15,10 @@ use std::time::Duration;
 
 use pcre2_sys as c;
 
-/// The steps of one search, if the caller sets no other limit. This is the default of PCRE2.
-const DEFAULT_MATCH_LIMIT: u32 = 10_000_000;
+/// The steps from one start position, by the default of PCRE2.
+pub const DEFAULT_MATCH_LIMIT: u32 = 10_000_000;
+/// The callouts from one look at the clock to the next. Each may follow a scan of the whole subject.
+const CALLOUTS_PER_CHECK: u32 = 64;
 /// The stack of one thread's JIT code. A search that needs more is repeated by the interpreter.
 const MAX_JIT_STACK_BYTES: usize = 1 << 20;
 /// The memory with which the interpreter may backtrack.
@@ -29,12 +32,44 @@ pub struct LimitReached;
 pub type Groups = Vec<Option<Range<usize>>>;
 
 /// The way in which `Pcre2Code::search` tries a subject.
-#[derive(Clone, Copy)]
-pub enum Engine {
-    /// Fast, but it counts few of its steps toward the match limit.
+pub enum Engine<'a> {
+    /// Fast, but it counts few of its steps toward the match limit, and counts anew at each start position.
+    Jit { match_limit: u32 },
+    /// Stops code with callouts once `has_time` returns false. If `is_anchored`, only the start position is tried.
+    Interpreter { is_anchored: bool, has_time: &'a mut dyn FnMut() -> bool },
+}
+
+/// What `Pcre2Code::compile` adds to an expression.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Extra {
+    Nothing,
     Jit,
-    /// Counts every step. If `is_anchored`, only the start position is tried.
-    Interpreter { match_limit: u32, is_anchored: bool },
+    /// A callout in front of each item. The code is about four times as large, and may exceed PCRE2's 64 KiB.
+    Callouts,
+}
+
+struct Callout<'a> {
+    count: u32,
+    has_time: &'a mut dyn FnMut() -> bool,
+}
+
+type CalloutFunction = unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int;
+
+// The crate `pcre2-sys` builds this function, but does not declare it.
+unsafe extern "C" {
+    fn pcre2_set_callout_8(
+        context: *mut c::pcre2_match_context_8,
+        function: Option<CalloutFunction>,
+        data: *mut c_void,
+    ) -> c_int;
+}
+
+/// Return 0 to let the search go on, or the error with which it ends.
+unsafe extern "C" fn check_time(_block: *mut c_void, data: *mut c_void) -> c_int {
+    // SAFETY: `search` passes its own `Callout`, and does not use it while PCRE2 runs.
+    let callout = unsafe { &mut *data.cast::<Callout>() };
+    callout.count = (callout.count + 1) % CALLOUTS_PER_CHECK;
+    if callout.count != 0 || (callout.has_time)() { 0 } else { c::PCRE2_ERROR_CALLOUT }
 }
 
 /// A compiled PCRE2 expression over bytes.
@@ -49,10 +84,11 @@ unsafe impl Sync for Pcre2Code {}
 
 impl Pcre2Code {
     /// Compile `source`. An anchored expression matches only at the start position. The error is PCRE2's message.
-    pub fn compile(source: &[u8], is_anchored: bool, with_jit: bool) -> Result<Self, String> {
-        let for_jit = with_jit.then(|| prepare_for_jit(source)).flatten();
+    pub fn compile(source: &[u8], is_anchored: bool, extra: Extra) -> Result<Self, String> {
+        let for_jit = (extra == Extra::Jit).then(|| prepare_for_jit(source)).flatten();
         let source = for_jit.as_deref().unwrap_or(source);
-        let options = if is_anchored { c::PCRE2_ANCHORED } else { 0 };
+        let callouts = if extra == Extra::Callouts { c::PCRE2_AUTO_CALLOUT } else { 0 };
+        let options = callouts | if is_anchored { c::PCRE2_ANCHORED } else { 0 };
         let (mut error, mut offset, mut group_count) = (0, 0, 0u32);
         // SAFETY: each pointer is valid for the call, and PCRE2 reads `source.len()` bytes.
         unsafe {
@@ -81,17 +117,24 @@ impl Pcre2Code {
         engine: Engine,
         wants_groups: bool,
     ) -> Result<Option<Groups>, LimitReached> {
-        let (options, match_limit) = match engine {
-            Engine::Jit => (0, DEFAULT_MATCH_LIMIT),
-            Engine::Interpreter { match_limit, is_anchored } => {
-                (c::PCRE2_NO_JIT | if is_anchored { c::PCRE2_ANCHORED } else { 0 }, match_limit)
+        let (options, match_limit, mut callout) = match engine {
+            Engine::Jit { match_limit } => (0, match_limit, None),
+            Engine::Interpreter { is_anchored, has_time } => {
+                let options = c::PCRE2_NO_JIT | if is_anchored { c::PCRE2_ANCHORED } else { 0 };
+                (options, DEFAULT_MATCH_LIMIT, Some(Callout { count: 0, has_time }))
             }
+        };
+        let (function, callout) = match &mut callout {
+            Some(callout) => (Some(check_time as CalloutFunction), ptr::from_mut(callout).cast()),
+            None => (None, ptr::null_mut()),
         };
         WORKSPACE.with_borrow_mut(|workspace| {
             workspace.reserve(self.group_count + 1);
             let (code, data, context) = (self.code.as_ptr(), workspace.data, workspace.context);
             // SAFETY: the workspace belongs to this thread, and has room for all groups. PCRE2 checks `start`.
+            // Each search sets the callout, so none reaches that of an earlier one.
             unsafe {
+                pcre2_set_callout_8(context, function, callout);
                 c::pcre2_set_match_limit_8(context, match_limit);
                 let run =
                     |options| c::pcre2_match_8(code, subject.as_ptr(), subject.len(), start, options, data, context);

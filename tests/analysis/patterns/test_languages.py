@@ -172,10 +172,7 @@ LONG_SUBJECTS = [b"a" * LONG, b"ab" * (LONG // 2), b"a " * (LONG // 2), b"user=a
 
 @pytest.mark.parametrize("pattern", COSTLY, ids=lambda pattern: pattern.source[:30].decode())
 def test_patterns_finish_within_the_time_limit_on_long_hostile_input(pattern: Pattern) -> None:
-    """Patterns that only PCRE2 understands may take quadratic time at one position, so the texts are shorter here."""
-    is_linear = pattern.language != PCRE2 or pattern.is_linear
     for subject in LONG_SUBJECTS:
-        subject = subject if is_linear else subject[-16_000:]
 
         def both(subject: bytes = subject) -> None:
             pattern.test(subject)
