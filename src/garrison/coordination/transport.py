@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import Counter
 from urllib.parse import ParseResult
 
@@ -10,7 +11,12 @@ from nats.aio.transport import TcpTransport
 
 from garrison.core.connect import connect_to_first_responding_address, resolve_host
 
+IGNORED_LINE = "returning true from eof_received() has no effect when using ssl"
+"""A harmless warning of asyncio at the end of each connection that nats-py has upgraded to TLS."""
+
 _connections: Counter[str] = Counter()
+
+logging.getLogger("asyncio").addFilter(lambda record: record.msg != IGNORED_LINE)
 
 
 class AllAddressesTransport(TcpTransport):

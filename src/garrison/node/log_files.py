@@ -16,9 +16,6 @@ from garrison.core.log import (
     add_stderr_handler,
 )
 
-IGNORED_LINE = "returning true from eof_received() has no effect when using ssl"
-"""A harmless log line that the event loop writes for each TLS connection that the cluster engine closes."""
-
 
 def open_logs(home: Home, *, to_terminal: bool) -> None:
     """Direct Python logging to `logs/ossec.log`, `logs/cluster.log` and, if configured, `logs/ossec.json`.
@@ -31,7 +28,6 @@ def open_logs(home: Home, *, to_terminal: bool) -> None:
     cluster.propagate = False
     loop = logging.getLogger("asyncio")
     loop.propagate = False
-    loop.addFilter(lambda record: record.msg != IGNORED_LINE)
     for target_logger in (root, loop):
         add_file_handler(target_logger, home.ossec_log, OssecFormatter("wazuh-managerd"))
     with suppress(ConfigError):  # the node reports it
