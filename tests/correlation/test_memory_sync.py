@@ -13,12 +13,14 @@ import pytest
 
 from garrison.coordination.dispatcher import call_node
 from garrison.coordination.gateway import rights
+from garrison.coordination.link import Bucket
 from garrison.coordination.presence import ENTRY_TTL_S
 from garrison.core.errors import StoreError
 from garrison.correlation.memory_sync import ClaimMemory, ReadMemory, build_copy_request
 from garrison.correlation.store import Head, Row
 from tests.equivalence.cluster import NODES, Cluster, Node
 from tests.equivalence.scenario import Line, compile_rules
+from tests.simulation.coordination import SimLink
 
 BRUTE_FORCE, SPRAY = 100110, 100112
 BACKUPS = ("n1b", "n2b", "n3b")
@@ -304,7 +306,7 @@ def test_a_new_master_waits_for_nodes_whose_presence_has_expired_with_the_engine
 def test_a_new_master_names_the_absent_nodes_with_its_counts_and_merges_them_later(tmp_path: Path) -> None:
     async def scene(cluster: Cluster) -> None:
         backup = await lose_master_while_the_engine_stands_still(cluster)
-        await asyncio.sleep(10)
+        await asyncio.sleep(ENTRY_TTL_S + 5)
         master = get_master(cluster)
         assert f"({backup[:-1]}, {backup})" in "".join(master.service.list_problems())
         await probe(cluster, master, 1)
@@ -336,6 +338,44 @@ def test_a_cluster_that_starts_node_by_node_keeps_its_counts_and_reports_only_a_
         await probe(cluster, master, 2)
 
     assert simulate(tmp_path, scene, BACKUPS) == [SPRAY]
+
+
+@pytest.mark.parametrize("late", NODES)
+@pytest.mark.parametrize("slow_bucket", ["nodes", "identities"])
+def test_a_majority_that_returns_from_a_power_failure_waits_for_its_slowest_bucket(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, late: str, slow_bucket: str
+) -> None:
+    """Each bucket of the real engine elects its own leader, so the lease and the statuses may work first."""
+    open_bucket = SimLink.open_bucket
+
+    async def scene(cluster: Cluster) -> None:
+        first, second = (name for name in NODES if name != late)
+        await probe(cluster, get_master(cluster), 4)
+        await refuse_at(cluster, cluster.nodes[late], 4)
+        for name in NODES:
+            kill(cluster, name)
+        await asyncio.sleep(20)
+        works_at = cluster.loop.time() + 12
+
+        async def open_late(link: SimLink, name: str, *, ttl_s: float | None = None) -> Bucket:
+            if name == slow_bucket:
+                await asyncio.sleep(works_at - cluster.loop.time())
+            return await open_bucket(link, name, ttl_s=ttl_s)
+
+        monkeypatch.setattr(SimLink, "open_bucket", open_late)
+        for name in (first, second):
+            cluster.start_node(name)
+        await asyncio.sleep(3)
+        node = cluster.nodes[first if late == "n2" else second]  # not the backup node of `late`
+        await refuse_at(cluster, node, 0)
+        await asyncio.sleep(10)
+        cluster.start_node(late)
+        await asyncio.sleep(10)
+        assert not [problem for each in cluster.nodes.values() for problem in each.service.list_problems()]
+        await probe(cluster, get_master(cluster), 2)
+        await refuse_at(cluster, node, 2)
+
+    assert sorted(simulate(tmp_path, scene)) == sorted([SPRAY, BRUTE_FORCE])
 
 
 @pytest.mark.parametrize("away_s", [20, 100])

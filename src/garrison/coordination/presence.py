@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
@@ -57,6 +58,8 @@ class Presence:
         self._revision = 0
         self._refreshed_at = clock.monotonic()
         """Monotonic time of the last successful refresh, or the start time before the first refresh."""
+        self._present_since = math.inf
+        """Monotonic time of the first refresh since the start, or since this node was last cut off."""
         self._listeners: list[Callable[[], None]] = []
         self.refusal: str | None = None
         self._rival: tuple[str, int] | None = None
@@ -92,6 +95,14 @@ class Presence:
     def is_cut_off_from_cluster(self) -> bool:
         """Return True while this node cannot reach the cluster engine or a majority of its members."""
         return not self._link.is_connected() or self._clock.monotonic() - self._refreshed_at > CUT_OFF_AFTER_S
+
+    def knows_all_live_nodes(self) -> bool:
+        """Return True if each node that reaches the engine has had the time to show up in `list_live_nodes`.
+
+        Each bucket elects its own leader. So after an outage, the lease may work seconds before any presence does.
+        """
+        is_present = self.settled.is_set() and not self.is_cut_off_from_cluster()
+        return is_present and self._clock.monotonic() - self._present_since >= ENTRY_TTL_S
 
     def add_change_listener(self, listener: Callable[[], None]) -> None:
         """Register `listener` to be called when a node joins, leaves or changes metadata other than `history`."""
@@ -149,6 +160,8 @@ class Presence:
             return False
         if not self._revision:
             return False
+        if not self.entered.is_set() or self.is_cut_off_from_cluster():
+            self._present_since = self._clock.monotonic()
         self.entered.set()
         self._node_info = replace(self._node_info, refreshed_at=node_info.refreshed_at)
         self._refreshed_at = self._clock.monotonic()

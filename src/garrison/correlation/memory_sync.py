@@ -76,6 +76,9 @@ HOLDING_POLL_S = 0.02
 RETURN_WAIT_S, AWAITED_S = 4.0, 3_600.0
 """Time for which a new master waits for absent nodes that may have its memory, and for which the status names them."""
 
+MAX_RETURN_WAIT_S = 20.0
+"""The same wait if the engine has just come back, so that even running nodes are absent."""
+
 MAX_CLAIMED = 1_000
 """Scopes in one claim."""
 
@@ -233,6 +236,8 @@ class MemorySync:
         self.store_error = self.copy_error = ""
         self.incomplete_claims = 0
         """Scopes that were loaded without any answer from a node and its backup, or whose end came with a merge."""
+        self.incomplete_shared_claims = 0
+        """The same for the scope SHARED, which `incomplete_claims` leaves out."""
 
     @property
     def incomplete(self) -> list[str]:
@@ -301,7 +306,7 @@ class MemorySync:
                     epoch, version, loaded, self._clock.monotonic(), former_nodes[scope]
                 )
                 if not is_complete or loaded < _rank(newest):
-                    self._report_incomplete(chain)
+                    self._report_incomplete(scope)
                 elif awaited:
                     self._awaited |= dict.fromkeys(awaited, chain.claimed_at)
                 chain.takes_only_copies = scope == SHARED and not awaited and loaded >= _rank(newest)
@@ -319,13 +324,22 @@ class MemorySync:
             await self._load(wanted, chains, Load([], term))
 
     async def _wait_for_former_masters(self) -> None:
-        """Wait up to RETURN_WAIT_S until each candidate or its backup node is live. A merge would come too late."""
-        deadline = self._clock.monotonic() + RETURN_WAIT_S
-        while self._clock.monotonic() < deadline:
-            live = {self._link.node_name, *dict(self._view.list_peers())}
-            if not self._find_silent_pairs(self._view.list_candidates(), live):
+        """Wait a limited time until each candidate or its backup node is live. A merge would come too late."""
+        began = self._clock.monotonic()
+        while self._is_any_pair_absent(self._view.list_candidates()) and self.should_own(SHARED):
+            limit_s = RETURN_WAIT_S if self._view.knows_all_peers() else MAX_RETURN_WAIT_S
+            if self._clock.monotonic() - began >= limit_s:
                 return
             await self._clock.sleep(CLAIM_RETRY_S)
+
+    def is_claim_early(self, former_node: str) -> bool:
+        """Return True if a claim would miss this node and its backup node, although they may run."""
+        return (
+            bool(former_node) and not self._view.knows_all_peers() and self._is_any_pair_absent([former_node])
+        )
+
+    def _is_any_pair_absent(self, owners: Iterable[str]) -> bool:
+        return bool(self._find_silent_pairs(owners, {self._link.node_name, *dict(self._view.list_peers())}))
 
     def _find_silent_pairs(self, owners: Iterable[str], answered: set[str]) -> list[tuple[str, str]]:
         """Return each of these former owners with its backup node, if neither has answered."""
@@ -339,8 +353,12 @@ class MemorySync:
             ring = sorted([self._link.node_name, *ring])
         return all(answered & {node, backup} for node, backup in zip(ring, ring[1:] + ring[:1], strict=True))
 
-    def _report_incomplete(self, chain: _Chain) -> None:
-        self.incomplete_claims += not chain.is_reported
+    def _report_incomplete(self, scope: str) -> None:
+        chain = self.owned[scope]
+        if scope == SHARED:
+            self.incomplete_shared_claims += not chain.is_reported
+        else:
+            self.incomplete_claims += not chain.is_reported
         chain.is_reported = True
 
     async def merge_missed(self) -> None:
@@ -397,7 +415,7 @@ class MemorySync:
             await self._load(scopes, fetched, Load([], is_rewritten=True))
             for scope in scopes:
                 chains[scope].loaded = _rank(fetched[scope][-1])
-                self._report_incomplete(chains[scope])
+                self._report_incomplete(scope)
 
     async def _collect_heads(
         self, scopes: Sequence[str], former_nodes: dict[str, str]

@@ -28,6 +28,10 @@ class ClusterView(Protocol):
         """Return the name and the instance of each other live, trusted node that shares its detection, by name."""
         ...
 
+    def knows_all_peers(self) -> bool:
+        """Return False while a running node may lack in `list_peers`, because this node or the engine was just away."""
+        ...
+
     def list_absent_peers(self) -> list[str]:
         """Return the nodes that were peers a short time ago. They may still run, and may have the newest memory."""
         ...

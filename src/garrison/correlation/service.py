@@ -90,6 +90,8 @@ LOSSES = {
     "check the load of the nodes and the links between them",
     "incomplete_claims": "the earlier counts of {} agents could not be fetched from the other nodes: "
     "check the links between the nodes",
+    "incomplete_shared_claims": "the earlier counts across agents could not be fetched from the other nodes: "
+    "check the links between the nodes",
     "unsaved_entries": "{} counts are too large to follow their agent to another node: lower the frequency of their rule",
     "replaced_stores": "its file of saved counts was damaged {} times, and began anew: "
     "check the disk of queue/correlation",
@@ -136,6 +138,8 @@ class CorrelationService:
         self._is_alone = False
         self._awaited: list[str] = []
         self._claims: dict[str, None] = {}
+        self._arrived: dict[str, dict[str, None]] = {}
+        """The agents that have come from each node. Their claim may wait, because an event would bring its own."""
         self._connected: dict[str, None] = {}
         """Agents that have connected to this node, and whose memory may not be loaded yet."""
         self._moved: set[str] = set()
@@ -170,7 +174,7 @@ class CorrelationService:
 
     def notify_agent_arrived(self, agent_id: str) -> None:
         """Fetch the memory of an agent from another node at once, because that node may be about to stop."""
-        self._claims[agent_id] = None
+        self._arrived.setdefault(self._view.get_former_node(agent_id), {})[agent_id] = None
         self.wake()
 
     def notify_agent_removed(self, agent_id: str) -> None:
@@ -310,6 +314,9 @@ class CorrelationService:
         self._claims |= {
             agent: None for agent in moved if agent in memory.visited and memory.should_own(agent)
         }
+        for node in list(self._arrived):
+            if not memory.is_claim_early(node):
+                self._claims |= self._arrived.pop(node)
         while self._claims and self._busy["claim"] < MAX_CLAIMS_AT_ONCE:
             batch = list(islice(self._claims, MAX_CLAIMED))
             for scope in batch:
@@ -322,7 +329,8 @@ class CorrelationService:
     def _reserve_connected_agents(self, count: int) -> list[str]:
         """Return up to `count` agents that join a claim. None does while other nodes may be out of reach."""
         memory, agents = self.memory, list[str]()
-        while self._connected and len(agents) < count and not (memory.incomplete or self._is_alone):
+        may_miss_nodes = memory.incomplete or self._is_alone or self._arrived
+        while self._connected and len(agents) < count and not may_miss_nodes:
             agent, _ = self._connected.popitem()
             if memory.should_own(agent) and not memory.is_claimed(agent):
                 memory.claiming.add(agent)
@@ -393,6 +401,7 @@ class CorrelationService:
     def _list_own_losses(self) -> dict[str, int]:
         return {
             "incomplete_claims": self.memory.incomplete_claims,
+            "incomplete_shared_claims": self.memory.incomplete_shared_claims,
             "replaced_stores": self._store.replaced + self._lost_files,
         }
 

@@ -62,6 +62,10 @@ class DetectionClusterView:
             if node.shares_detection and identities.is_caught_up and node.name not in self._restricted
         )
 
+    def knows_all_peers(self) -> bool:
+        """Return False while a running node may lack in `list_peers`, because this node or the engine was just away."""
+        return self._data.presence.knows_all_live_nodes() and self._data.restricted_nodes.is_caught_up
+
     def list_absent_peers(self) -> list[str]:
         """Return the known, trusted nodes that the last master saw running, or that left within RECENT_S.
 
