@@ -15,7 +15,7 @@ from tests.support.peers.previous_release import previous_garrison
 
 def create_node(home: Path, *options: str) -> tuple[int, str]:
     done = run_garrison(["init", "manager", "--home", str(home), "--key", KEY, *options])
-    assert done.returncode == 0, done.stderr
+    assert (done.returncode, done.stderr) == (0, "")
     return load_manager_config(home).config.cluster.engine_port, done.stdout
 
 
