@@ -397,6 +397,25 @@ def test_an_agent_of_a_dead_node_gets_its_counts_from_a_backup_whose_presence_ha
     assert simulate(tmp_path, scene, ["w1", "w2"]) == [BRUTE_FORCE]
 
 
+def test_a_node_names_the_absent_nodes_of_an_agent_that_left_before_its_claim(tmp_path: Path) -> None:
+    async def scene(cluster: Cluster) -> None:
+        await refuse_at(cluster, cluster.nodes["w1"], 4)
+        for name in ("w1", "w2", "n2"):
+            kill(cluster, name)
+        await asyncio.sleep(100)
+        cluster.start_node("n2")
+        await asyncio.sleep(2)
+        for name in ("n2", "n3"):
+            await refuse_at(cluster, cluster.nodes[name], 0)
+        await asyncio.sleep(ENTRY_TTL_S)
+        assert cluster.nodes["n2"].service.memory.list_awaited_nodes() == ["w1", "w2"]
+        cluster.start_node("w2")
+        await asyncio.sleep(10)
+        assert not cluster.nodes["n2"].service.memory.list_awaited_nodes()
+
+    simulate(tmp_path, scene, ["w1", "w2"])
+
+
 def test_a_backup_node_that_left_before_its_master_is_not_awaited(tmp_path: Path) -> None:
     async def scene(cluster: Cluster) -> None:
         former = get_master(cluster)

@@ -14,18 +14,20 @@ use super::literal::{Literal, Subject};
 use super::pcre2_literals::find_required_texts;
 use super::work_limit::WorkLimit;
 use super::{Found, linear};
-use crate::system::{Engine, Extra, Groups, LimitReached, Pcre2Code};
+use crate::system::{Engine, Extra, Groups, LimitReached, Pcre2Code, prepend_item};
 
 /// A longer subject is too long for a search without a time limit.
 const MAX_SHORT_BYTES: usize = 1_024;
 /// The steps from one start position of such a search.
-const MAX_SHORT_STEPS: u32 = 10_000;
+const MAX_SHORT_STEPS: usize = 10_000;
+/// The bytes that such a search may read, if each step from each start position scans the whole subject.
+const MAX_SCAN_BYTES: usize = 1_000_000_000;
 
 pub struct Pcre2 {
     source: Bytes,
     required: OnceLock<Vec<Literal>>,
     code: OnceLock<Result<Pcre2Code, String>>,
-    /// The code with callouts; None if it is too large.
+    /// The code with callouts; None if it has no room for any.
     timed: OnceLock<Option<Pcre2Code>>,
     linear: OnceLock<Option<Regex>>,
 }
@@ -56,9 +58,11 @@ impl Pcre2 {
         let result = match self.code.get_or_init(|| Pcre2Code::compile(&self.source, false, Extra::Jit)) {
             Err(_) => Err(LimitReached),
             Ok(code) if subject.text.len() > MAX_SHORT_BYTES => self.search_timed(code, subject, wants_groups, limit),
-            Ok(code) => code
-                .search(subject.text, 0, Engine::Jit { match_limit: MAX_SHORT_STEPS }, wants_groups)
-                .or_else(|_| self.search_timed(code, subject, wants_groups, limit)),
+            Ok(code) => {
+                let match_limit = MAX_SHORT_STEPS.min(MAX_SCAN_BYTES / (subject.text.len() + 1).pow(2)) as u32;
+                code.search(subject.text, 0, Engine::Jit { match_limit }, wants_groups)
+                    .or_else(|_| self.search_timed(code, subject, wants_groups, limit))
+            }
         };
         limit.is_cut_short |= result.is_err();
         let groups = result.ok()??;
@@ -81,7 +85,7 @@ impl Pcre2 {
             return Err(LimitReached);
         }
         let mut search = |start, is_anchored| {
-            let timed = self.timed.get_or_init(|| Pcre2Code::compile(&self.source, false, Extra::Callouts).ok());
+            let timed = self.timed.get_or_init(|| compile_with_callouts(&self.source));
             let engine = Engine::Interpreter { is_anchored, has_time: &mut || limit.allows_search() };
             timed.as_ref().unwrap_or(code).search(text, start, engine, wants_groups)
         };
@@ -93,4 +97,10 @@ impl Pcre2 {
             None => search(0, false),
         }
     }
+}
+
+/// Return code with a callout at each item. If that is too large, it has one at each start position.
+fn compile_with_callouts(source: &[u8]) -> Option<Pcre2Code> {
+    let compile = |source: &[u8], extra| Pcre2Code::compile(source, false, extra).ok();
+    compile(source, Extra::Callouts).or_else(|| compile(&prepend_item(b"(?C)", source)?, Extra::Nothing))
 }

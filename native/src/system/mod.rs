@@ -17,8 +17,6 @@ use pcre2_sys as c;
 
 /// The steps from one start position, by the default of PCRE2.
 pub const DEFAULT_MATCH_LIMIT: u32 = 10_000_000;
-/// The callouts from one look at the clock to the next. Each may follow a scan of the whole subject.
-const CALLOUTS_PER_CHECK: u32 = 64;
 /// The stack of one thread's JIT code. A search that needs more is repeated by the interpreter.
 const MAX_JIT_STACK_BYTES: usize = 1 << 20;
 /// The memory with which the interpreter may backtrack.
@@ -36,7 +34,7 @@ pub enum Engine<'a> {
     /// Fast, but it counts few of its steps toward the match limit, and counts anew at each start position.
     Jit { match_limit: u32 },
     /// Stops code with callouts once `has_time` returns false. If `is_anchored`, only the start position is tried.
-    Interpreter { is_anchored: bool, has_time: &'a mut dyn FnMut() -> bool },
+    Interpreter { is_anchored: bool, has_time: HasTime<'a> },
 }
 
 /// What `Pcre2Code::compile` adds to an expression.
@@ -48,10 +46,7 @@ pub enum Extra {
     Callouts,
 }
 
-struct Callout<'a> {
-    count: u32,
-    has_time: &'a mut dyn FnMut() -> bool,
-}
+type HasTime<'a> = &'a mut dyn FnMut() -> bool;
 
 type CalloutFunction = unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int;
 
@@ -66,10 +61,9 @@ unsafe extern "C" {
 
 /// Return 0 to let the search go on, or the error with which it ends.
 unsafe extern "C" fn check_time(_block: *mut c_void, data: *mut c_void) -> c_int {
-    // SAFETY: `search` passes its own `Callout`, and does not use it while PCRE2 runs.
-    let callout = unsafe { &mut *data.cast::<Callout>() };
-    callout.count = (callout.count + 1) % CALLOUTS_PER_CHECK;
-    if callout.count != 0 || (callout.has_time)() { 0 } else { c::PCRE2_ERROR_CALLOUT }
+    // SAFETY: `search` passes its own `HasTime`, and does not use it while PCRE2 runs.
+    let has_time = unsafe { &mut *data.cast::<HasTime>() };
+    if has_time() { 0 } else { c::PCRE2_ERROR_CALLOUT }
 }
 
 /// A compiled PCRE2 expression over bytes.
@@ -117,15 +111,15 @@ impl Pcre2Code {
         engine: Engine,
         wants_groups: bool,
     ) -> Result<Option<Groups>, LimitReached> {
-        let (options, match_limit, mut callout) = match engine {
+        let (options, match_limit, mut has_time) = match engine {
             Engine::Jit { match_limit } => (0, match_limit, None),
             Engine::Interpreter { is_anchored, has_time } => {
                 let options = c::PCRE2_NO_JIT | if is_anchored { c::PCRE2_ANCHORED } else { 0 };
-                (options, DEFAULT_MATCH_LIMIT, Some(Callout { count: 0, has_time }))
+                (options, DEFAULT_MATCH_LIMIT, Some(has_time))
             }
         };
-        let (function, callout) = match &mut callout {
-            Some(callout) => (Some(check_time as CalloutFunction), ptr::from_mut(callout).cast()),
+        let (callout, argument) = match &mut has_time {
+            Some(has_time) => (Some(check_time as CalloutFunction), ptr::from_mut::<HasTime>(has_time).cast()),
             None => (None, ptr::null_mut()),
         };
         WORKSPACE.with_borrow_mut(|workspace| {
@@ -134,7 +128,7 @@ impl Pcre2Code {
             // SAFETY: the workspace belongs to this thread, and has room for all groups. PCRE2 checks `start`.
             // Each search sets the callout, so none reaches that of an earlier one.
             unsafe {
-                pcre2_set_callout_8(context, function, callout);
+                pcre2_set_callout_8(context, callout, argument);
                 c::pcre2_set_match_limit_8(context, match_limit);
                 let run =
                     |options| c::pcre2_match_8(code, subject.as_ptr(), subject.len(), start, options, data, context);
@@ -163,11 +157,13 @@ impl Pcre2Code {
 /// it misreads the next branch, and misses its matches. An empty group in front turns that shortcut off, and keeps the
 /// others. Source: findings/pcre2-jit-misses-a-branch-after-a-count.sh.
 fn prepare_for_jit(source: &[u8]) -> Option<Vec<u8>> {
-    if !source.contains(&b'{') {
-        return Some(source.into());
-    }
+    if source.contains(&b'{') { prepend_item(b"(?:){0}", source) } else { Some(source.into()) }
+}
+
+/// Return the expression with `item` in front of its first branch; None if it begins with an unknown option or verb.
+pub fn prepend_item(item: &[u8], source: &[u8]) -> Option<Vec<u8>> {
     let (option, rest) = source.split_at(if source.starts_with(b"(*UTF)") { "(*UTF)".len() } else { 0 });
-    (!rest.starts_with(b"(*")).then(|| [option, b"(?:){0}", rest].concat())
+    (!rest.starts_with(b"(*")).then(|| [option, item, rest].concat())
 }
 
 /// `\K` can move the start of a match behind its end.

@@ -326,7 +326,7 @@ class MemorySync:
     async def _wait_for_former_masters(self) -> None:
         """Wait a limited time until each candidate or its backup node is live. A merge would come too late."""
         began = self._clock.monotonic()
-        while self._is_any_pair_absent(self._view.list_candidates()) and self.should_own(SHARED):
+        while self._find_absent_pairs(*self._view.list_candidates()) and self.should_own(SHARED):
             limit_s = RETURN_WAIT_S if self._view.knows_all_peers() else MAX_RETURN_WAIT_S
             if self._clock.monotonic() - began >= limit_s:
                 return
@@ -334,12 +334,18 @@ class MemorySync:
 
     def is_claim_early(self, former_node: str) -> bool:
         """Return True if a claim would miss this node and its backup node, although they may run."""
-        return (
-            bool(former_node) and not self._view.knows_all_peers() and self._is_any_pair_absent([former_node])
-        )
+        return not self._view.knows_all_peers() and bool(self._find_absent_pairs(former_node))
 
-    def _is_any_pair_absent(self, owners: Iterable[str]) -> bool:
-        return bool(self._find_silent_pairs(owners, {self._link.node_name, *dict(self._view.list_peers())}))
+    def await_if_absent(self, former_node: str) -> None:
+        """Name this node and its backup node in `list_awaited_nodes` while both are absent, as a claim would."""
+        for pair in self._find_absent_pairs(former_node):
+            self._awaited[pair] = self._clock.monotonic()
+            for node in pair:
+                self._missed.setdefault(node, {})
+
+    def _find_absent_pairs(self, *owners: str) -> list[tuple[str, str]]:
+        live = {self._link.node_name, *dict(self._view.list_peers())}
+        return self._find_silent_pairs(filter(None, owners), live)
 
     def _find_silent_pairs(self, owners: Iterable[str], answered: set[str]) -> list[tuple[str, str]]:
         """Return each of these former owners with its backup node, if neither has answered."""

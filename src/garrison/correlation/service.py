@@ -314,9 +314,11 @@ class CorrelationService:
         self._claims |= {
             agent: None for agent in moved if agent in memory.visited and memory.should_own(agent)
         }
-        for node in list(self._arrived):
-            if not memory.is_claim_early(node):
-                self._claims |= self._arrived.pop(node)
+        for node in [node for node in self._arrived if not memory.is_claim_early(node)]:
+            agents = self._arrived.pop(node)
+            self._claims |= agents
+            if not all(map(memory.should_own, agents)):  # their next node does not know of this former one
+                memory.await_if_absent(node)
         while self._claims and self._busy["claim"] < MAX_CLAIMS_AT_ONCE:
             batch = list(islice(self._claims, MAX_CLAIMED))
             for scope in batch:

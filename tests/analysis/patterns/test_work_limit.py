@@ -49,6 +49,19 @@ def test_the_time_limit_stops_a_search_within_its_only_start_position(size: int)
     assert (hasty.ids(log), hasty.analyzer.state.memory.unfinished) == ([100], 1)
 
 
+@pytest.mark.parametrize(
+    ("source", "log"),
+    [
+        (r"(?=a)\w+a\w{0,3}a[\w.-]+@\d", "a" * 1_000 + "@ 1"),
+        (r"(?=a)\w+a\w+!(?:\.\d{1,3},\d\d:ab){0,1200}", "a" * 1_100 + " !"),
+    ],
+    ids=["short log", "too large for all callouts"],
+)
+def test_the_time_limit_stops_a_search_whose_start_positions_add_up(source: str, log: str) -> None:
+    hasty = make_lab("pcre2", source, 0.001)
+    assert (hasty.ids(log), hasty.analyzer.state.memory.unfinished) == ([100], 1)
+
+
 def test_a_short_log_that_needs_many_steps_still_matches() -> None:
     lab = make_lab("pcre2", r"^(?=a)(\w+)a(\w+)a(\w+)!|^a", 60)
     assert (lab.ids("a" * 250 + " !"), lab.analyzer.state.memory.unfinished) == ([101], 0)
