@@ -38,7 +38,7 @@ def sites() -> Iterator[Path]:
         yield folder
     finally:
         sign(folder, "gpgconf --kill all")
-        shutil.rmtree(folder)
+        run("rm", "-rf", folder)  # the ending agent deletes its sockets meanwhile, and `rmtree` would fail
 
 
 @contextmanager
