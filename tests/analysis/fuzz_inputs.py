@@ -19,6 +19,9 @@ from tests.ruleset.test_samples import expanded, samples
 from tests.support.clock import FakeClock
 from tests.support.records import encode_spool
 
+LONG_SUBJECT_BYTES = 1_100
+"""PCRE2 patterns search a subject of more than 1,024 bytes in another way."""
+
 
 def collect_inputs() -> dict[str, list[bytes]]:
     """Return valid inputs for each target, from the samples of the starter rules."""
@@ -43,7 +46,11 @@ def collect_inputs() -> dict[str, list[bytes]]:
         "headers": logs,
         "history": [lines_of([verdict]).strip(), encode_spool([arrived(verdict)], CONTEXT)[0].body],
         "json": objects,
-        "patterns": [b"%b\n%b" % (source, log) for (_, source), log in zip(patterns(), logs, strict=False)],
+        "patterns": [
+            b"%b\n%b" % (source, subject)
+            for (_, source), log in zip(patterns(), logs, strict=False)
+            for subject in (log, log.rjust(LONG_SUBJECT_BYTES))
+        ],
         "plugins": logs + [log.partition(b": ")[2] for log in logs],
         "windows": [
             json.loads(log)["Event"].encode() for log in objects if b"</Event>" in log and b'"Event"' in log
