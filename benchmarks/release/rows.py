@@ -74,6 +74,11 @@ class EventCost:
         return self.node_us + self.sealing_us
 
 
+def join_warnings(*costs: EventCost) -> str:
+    """Return the note of a line that comes from `costs`, with each warning once."""
+    return ", ".join(dict.fromkeys(cost.warning for cost in costs if cost.warning))
+
+
 async def measure_event_cost(node: MeasuredNode, rate: int, seconds: float, keeps_events: bool) -> EventCost:
     """Send events, and wait until they are sealed. All but the sealing only waits then, so that time does not count."""
     run = node.run
@@ -131,7 +136,7 @@ async def measure_events(setup: Setup) -> AsyncIterator[Line]:
         for rate in setup.rates:
             sides = [(build, True) for build in setup.builds]
             old, new = await compare_event_costs(sides, setup.get_stream(name), rate, EVENT_S * setup.scale)
-            note = ", ".join(filter(None, (old.warning, new.warning)))
+            note = join_warnings(old, new)
             label = f"{name}, {rate:,} a second: CPU of an event, µs"
             yield Line(
                 label, old.total_us, new.total_us, 0.7 if name.endswith(WITH_STARTER) else 0.5, note=note
@@ -148,23 +153,27 @@ async def measure_sigma(setup: Setup) -> AsyncIterator[Line]:
     sides = [(build, True) for build in setup.builds]
     old, new = await compare_event_costs(sides, setup.get_stream(SIGMA), SIGMA_RATE, EVENT_S * setup.scale)
     label = f"Windows with SigmaHQ's rules, {SIGMA_RATE:,} a second: CPU of an event, µs"
-    yield Line(
-        label, old.total_us, new.total_us, 0.4, note=", ".join(filter(None, (old.warning, new.warning)))
-    )
+    yield Line(label, old.total_us, new.total_us, 0.4, note=join_warnings(old, new))
 
 
 async def measure_history(setup: Setup) -> AsyncIterator[Line]:
     """Yield the history's CPU time of an event: the sealing, and what the node saves if it stores no events."""
     for name in setup.streams:
-        costs_us, spools_us = [], []
+        costs_us, spools_us, measured = [], [], []
         for build in setup.builds:
             sides = [(build, True), (build, False)]
             whole, bare = await compare_event_costs(
                 sides, setup.get_stream(name), LATENCY_RATE, EVENT_S * setup.scale
             )
+            measured += [whole, bare]
             spools_us.append(whole.node_us - bare.node_us)
             costs_us.append(whole.sealing_us + spools_us[-1])
-        yield Line(f"{name}: the history's CPU of an event, µs", *costs_us)
+        yield Line(
+            f"{name}: the history's CPU of an event, µs",
+            costs_us[0],
+            costs_us[1],
+            note=join_warnings(*measured),
+        )
         yield Line("  of that, the spool (the difference of two nodes)", *spools_us)
 
 
