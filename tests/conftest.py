@@ -15,7 +15,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from unittest.mock import patch
 
-import msgspec
 import pytest
 from hypothesis import HealthCheck, settings
 
@@ -24,6 +23,7 @@ from garrison.api.http.envelope import ApiReply
 from garrison.api.http.routes import Call, Route
 from garrison.config.home import Home
 from garrison.config.memory_names_store import derive_shared_memory_paths
+from garrison.core.decoding import convert
 from garrison.core.garbage import reduce_gc_frequency
 from garrison.web.answers.results import Message
 
@@ -75,7 +75,7 @@ def _check_api_results() -> Iterator[None]:
     async def run_and_check(application: Application, route: Route, call: Call) -> ApiReply:
         reply = await run_handler(application, route, call)
         if route.result not in (None, Message, ApiReply):
-            msgspec.convert(json.loads(reply.body)["data"], route.result, str_keys=True)
+            convert(json.loads(reply.body)["data"], route.result, str_keys=True)
         return reply
 
     with patch.object(Application, "_run_route_handler", run_and_check):

@@ -7,6 +7,7 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.source import apply_ruleset_file_changes
+from garrison.core.decoding import decode_msgpack
 from garrison.correlation.messages import Save
 from tests.correlation.lab import Session
 from tests.equivalence.scenario import load_ruleset
@@ -113,7 +114,7 @@ def test_a_forged_window_with_other_values_does_not_stop_its_rule(
     clock, program = FakeClock(), compile_program(source)
     former, node = Session("a", clock, program).load("001"), Session("b", clock, program).load("001")
     former.send("001", "accepted")
-    tokens, (window,) = msgspec.msgpack.decode(former.save()[0])
+    tokens, (window,) = decode_msgpack(former.save()[0])
     window[-1][1][0][5] = forged_values
     for number in range(6):
         if number == is_merged:

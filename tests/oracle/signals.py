@@ -15,6 +15,7 @@ from msgspec import Struct, field
 
 from garrison.alerts.plain_alert import to_plain_line
 from garrison.core.addresses import parse_ip_address
+from garrison.core.decoding import convert
 from garrison.core.severity import QUEUE_GROUPS
 from garrison.history.search.lines import parse_alert_line
 from garrison.incidents.grouping.signals import SUBJECT_SOURCES, Signal, SignalFields
@@ -123,18 +124,18 @@ def decode_alert_facts(line: bytes) -> AlertFacts:
         raise ValueError("it is no JSON object")
     data = alert.pop("data", None)
     try:
-        facts = msgspec.convert(alert, AlertFacts, strict=False)
+        facts = convert(alert, AlertFacts, strict=False)
     except msgspec.ValidationError as error:
         raise ValueError(str(error).replace("`", "")) from error
     # A log decides the shape of `data`, so an odd member must not hide the alert.
     members = data if isinstance(data, dict) else {}
     usable = {name: members[name] for name in _Data.__struct_fields__ if _is_usable(members, name)}
-    return msgspec.structs.replace(facts, data=msgspec.convert(usable, _Data))
+    return msgspec.structs.replace(facts, data=convert(usable, _Data))
 
 
 def _is_usable(members: dict[str, Any], name: str) -> bool:
     try:
-        msgspec.convert({name: members[name]}, _Data)
+        convert({name: members[name]}, _Data)
     except (KeyError, ValueError):
         return False
     return True

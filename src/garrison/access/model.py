@@ -20,6 +20,7 @@ from garrison.access.named_token import NamedToken
 from garrison.access.oidc import OidcSettings
 from garrison.access.rights import Policy, Rights
 from garrison.access.second_factor import SecondFactor
+from garrison.core.decoding import convert, load_json
 from garrison.core.errors import PeerError, Refused
 
 MAX_BYTES = 900_000
@@ -349,13 +350,13 @@ def decode_security(text: bytes) -> Security:
     built-in roles at once. A missing built-in role is added. Factors of deleted users and roles are dropped.
     """
     try:
-        values: Any = json.loads(text)
+        values: Any = load_json(text)
         if (number := values.get("format", 1)) not in (1, FORMAT):
             raise PeerError("the security document has the format of a newer release")
         members = values["security"] if number == FORMAT else former_format.convert_from_format_1(values)
-        document = msgspec.convert(members, _Document, str_keys=True)
+        document = convert(members, _Document, str_keys=True)
         highest = {kind: document.highest[kind] for kind in KINDS}
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise PeerError("the security document is damaged") from error
     users = {user.id: user for user in document.users}
     roles = _add_missing_roles(document.roles)

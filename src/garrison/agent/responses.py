@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from garrison.core.decoding import load_json
+from garrison.core.decoding import guard_depth, load_json
 from garrison.core.errors import GarrisonError
 
 BUILTIN_RESPONSES = frozenset({"firewall-drop", "host-deny", "disable-account"})
@@ -96,8 +96,8 @@ def decode_active_response(payload: bytes) -> ResponseRequest | None:
     The plain-text request format of agents before Wazuh 4.2 is not accepted.
     """
     try:
-        value, _ = json.JSONDecoder().raw_decode(payload.decode("utf-8", "replace").lstrip())
-    except (ValueError, RecursionError):
+        value, _ = guard_depth(json.JSONDecoder().raw_decode)(payload.decode("utf-8", "replace").lstrip())
+    except ValueError:
         return None
     if not isinstance(value, dict) or value.get("version") != 1:
         return None

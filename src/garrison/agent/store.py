@@ -132,7 +132,7 @@ class AgentStore:
             raise StoreError(str(self.positions), error.strerror or str(error)) from error
         try:
             return decode_positions(text)
-        except (ValueError, RecursionError) as error:
+        except ValueError as error:
             raise StoreError(str(self.positions), f"the file is damaged: {error}") from error
 
     def save_log_read_positions(self, positions: list[Position]) -> None:

@@ -14,12 +14,12 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Sequence
 from enum import Flag, auto
-from typing import Annotated, Any, Generic, NamedTuple, TypeVar, cast, get_args
+from typing import Annotated, Any, Generic, NamedTuple, TypeVar, get_args
 
 import msgspec
 from msgspec import Meta, Struct
 
-from garrison.core.decoding import decode_json, decode_msgpack, load_json, prepare_type
+from garrison.core.decoding import convert, decode_json, decode_msgpack, load_json
 from garrison.core.errors import PeerError, Refused
 from garrison.core.log import printable
 
@@ -139,7 +139,7 @@ def parse_json(data: bytes) -> Any:
         try:
             return decode_json(data)
         except msgspec.DecodeError:  # only the standard decoder reads lone surrogates
-            return load_json(data, parse_float=msgspec.json.decode, parse_constant=msgspec.json.decode)
+            return load_json(data, parse_float=decode_json, parse_constant=decode_json)
     except ValueError as error:
         raise PeerError("it is not JSON") from error
 
@@ -151,10 +151,9 @@ def to_json_values(value: object) -> Any:
 
 def validate_and_convert(values: object, target_type: type[T]) -> T:
     """Validate plain values and convert them to `target_type`. Raises `PeerError` that names the invalid field."""
-    prepare_type(cast(Any, target_type))
     try:
-        return msgspec.convert(values, target_type, str_keys=True)
-    except (msgspec.ValidationError, ValueError, RecursionError) as error:
+        return convert(values, target_type, str_keys=True)
+    except ValueError as error:
         reason, _, field_path = str(error).replace("`", "").partition(" - at $")
         raise PeerError(
             printable(f"'{field_path.lstrip('.')}': {reason}" if field_path else reason, 200)

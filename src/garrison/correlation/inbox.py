@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import heapq
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import NamedTuple, cast
@@ -19,6 +19,7 @@ from typing import NamedTuple, cast
 import msgspec
 
 from garrison.analysis.event import STATIC_FIELDS, Fact
+from garrison.core.decoding import guard_depth
 from garrison.core.limits.rate import RateLimit
 from garrison.correlation.messages import AgentTest, Report, ReportedEvent, ReportedFact
 from garrison.correlation.outbox import MAX_OUTBOX_BYTES, Item, to_item
@@ -59,8 +60,8 @@ OWN_SESSION = 0
 MAX_SESSIONS = 2_000
 """Sessions of other nodes whose numbers are kept; the one that reported least recently goes first."""
 
-_ITEM_DECODER: msgspec.msgpack.Decoder[ReportedFact | ReportedEvent] = msgspec.msgpack.Decoder(
-    ReportedFact | ReportedEvent
+_decode_reported: Callable[[msgspec.Raw], ReportedFact | ReportedEvent] = guard_depth(
+    msgspec.msgpack.Decoder(ReportedFact | ReportedEvent).decode
 )
 
 
@@ -213,9 +214,7 @@ class Inbox:
         for agent, facts in list(node.held.items()):
             while facts:
                 if node.may_report(agent, facts[0].at):
-                    self._admit(
-                        node, cast(ReportedFact, _ITEM_DECODER.decode(facts[0].encoded)), facts[0], now
-                    )
+                    self._admit(node, cast(ReportedFact, _decode_reported(facts[0].encoded)), facts[0], now)
                 elif now - facts[0].held_at >= STATUS_WAIT_S:
                     self.refused += 1
                 else:
@@ -271,8 +270,8 @@ class Inbox:
 
 def _decode_item(encoded: msgspec.Raw) -> ReportedFact | ReportedEvent | None:
     try:
-        return _ITEM_DECODER.decode(encoded)
-    except (msgspec.MsgspecError, ValueError, RecursionError):
+        return _decode_reported(encoded)
+    except ValueError:
         return None
 
 

@@ -12,10 +12,10 @@ import zipfile
 import zlib
 from pathlib import Path
 
-import msgspec
 from msgspec.structs import replace
 
 from garrison.analysis.feed_reader import Chain
+from garrison.core.decoding import decode_json
 from garrison.core.errors import StoreError
 from garrison.core.log import printable
 from garrison.core.process import begin_child
@@ -49,7 +49,7 @@ async def build_revision(order: UpdateOrder) -> Revision:
     head, stored_records = order.head, _open_table(order, order.head.records)
     position = "" if order.is_forced else head.position
     records = {
-        key.removeprefix(_RECORD).decode(): msgspec.json.decode(rest, type=Record)
+        key.removeprefix(_RECORD).decode(): decode_json(rest, type=Record)
         for key, rest in stored_records.rows.items()
         if not order.is_forced
     }

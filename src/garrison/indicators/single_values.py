@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-import msgspec
 from msgspec.structs import replace
 
 from garrison.analysis.indicator_text import normalize
+from garrison.core.decoding import decode_json
 from garrison.core.log import printable
 from garrison.core.rpc import encode
 from garrison.indicators.chain_store import StoredTable
@@ -40,7 +40,7 @@ def validate_single_value(item: SingleValue) -> SingleValue:
 def read_single_values(head: FeedHead, folder: Path, at: float) -> dict[str, SingleValue]:
     """Return the single values that have not expired, by value. Raises `StoreError`."""
     rows = StoredTable(head.records, folder, folder).rows.values()
-    items = (msgspec.json.decode(rest, type=SingleValue) for rest in rows)
+    items = (decode_json(rest, type=SingleValue) for rest in rows)
     return {item.value: item for item in items if not 0 < item.expires <= at}
 
 

@@ -16,6 +16,7 @@ from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 import httpx2
 import msgspec
 
+from garrison.core.decoding import decode_json
 from garrison.core.errors import StoreError
 from garrison.core.rpc import T
 from garrison.core.times import parse_iso_time
@@ -58,7 +59,7 @@ def _list_entries(records: Mapping[str, Record]) -> Iterator[Entry]:
 
 def _decode_json(data: bytes, target_type: type[T], expected: str) -> T:
     try:
-        return msgspec.json.decode(data.removeprefix(b"\xef\xbb\xbf"), type=target_type)
+        return decode_json(data.removeprefix(b"\xef\xbb\xbf"), type=target_type)
     except (msgspec.DecodeError, UnicodeError) as error:
         raise FeedError(f"it is cut, or no {expected} ({error})") from error
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 import msgspec
 from msgspec import Raw, Struct
 
+from garrison.core.decoding import decode_json
 from garrison.core.times import parse_iso_time
 from garrison.indicators.entries import KINDS_BY_TYPE, Entry, Record, join_tags, parse_timestamp
 
@@ -94,9 +95,9 @@ def merge_objects(records: dict[str, Record], objects: Iterable[Raw]) -> None:
     """Add the indicators among `objects` to `records`. Only the latest version of an id counts."""
     for raw in objects:
         try:
-            if msgspec.json.decode(raw, type=_Typed).type != "indicator":
+            if decode_json(raw, type=_Typed).type != "indicator":
                 continue
-            indicator = msgspec.json.decode(raw, type=_Indicator)
+            indicator = decode_json(raw, type=_Indicator)
             key, record = indicator.id, _read_indicator(indicator)
         except (msgspec.DecodeError, UnicodeError):
             key, record = "", Record(0, [])

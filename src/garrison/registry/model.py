@@ -24,7 +24,7 @@ import msgspec
 import orjson
 
 from garrison.coordination.link import UNWATCHED_PREFIX
-from garrison.core.decoding import guard_depth
+from garrison.core.decoding import convert, guard_depth, load_json
 from garrison.core.errors import PeerError
 from garrison.registry.source import Source
 from garrison.wire.address import is_single_host
@@ -177,7 +177,7 @@ def _decode_agent_slow_path(text: bytes, revision: int) -> Agent:
     if not isinstance(groups, list) or not all(isinstance(group, str) for group in groups):
         raise PeerError("agent record without groups")
     try:
-        source = msgspec.convert(fields.get("source"), Source | None)
+        source = convert(fields.get("source"), Source | None)
     except (msgspec.ValidationError, UnicodeError) as error:
         raise PeerError("agent record with an invalid source") from error
     return Agent(
@@ -223,7 +223,7 @@ def _encode_json(fields: Mapping[str, Any]) -> bytes:
 def _parse_json_object(text: bytes) -> Mapping[str, Any]:
     try:
         fields = _parse_json(text)
-    except (ValueError, RecursionError) as error:
+    except ValueError as error:
         raise PeerError("record is not JSON") from error
     if not isinstance(fields, dict):
         raise PeerError("record is not an object")
@@ -234,7 +234,7 @@ def _parse_json(text: bytes) -> Any:
     try:
         return orjson.loads(text)
     except ValueError:
-        return json.loads(text)
+        return load_json(text)
 
 
 def _require_text_field(fields: Mapping[str, Any], name: str) -> str:

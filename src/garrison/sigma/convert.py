@@ -32,6 +32,7 @@ from garrison.analysis.sigma.model import (
 from garrison.analysis.sigma.notes import RuleNotes
 from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, get_source_fields
 from garrison.analysis.source import SourceFile
+from garrison.core.decoding import decode_json
 from garrison.core.log import printable
 from garrison.sigma.formula import NotExpressible, find_missing_fields, translate_rule
 from garrison.sigma.growth import require_limited_growth
@@ -282,7 +283,7 @@ def _make_converted_rule(
         techniques=tuple(dict.fromkeys(techniques)),
     )
     # Read it as a node will, so that one odd rule cannot break the whole set.
-    return msgspec.json.decode(msgspec.json.encode(converted), type=ConvertedRule)
+    return decode_json(msgspec.json.encode(converted), type=ConvertedRule)
 
 
 def _make_rule_notes(rule: _Parsed) -> RuleNotes:

@@ -7,6 +7,7 @@ import random
 import msgspec
 import pytest
 
+from garrison.core.decoding import decode_msgpack
 from garrison.incidents.grouping import grouper as limits
 from garrison.incidents.grouping.grouper import Grouper, GrouperState
 from garrison.incidents.model import MAX_ACTIVITIES, describe_reason
@@ -282,7 +283,7 @@ def test_a_grouper_from_a_snapshot_finds_the_same_incidents(seed: int) -> None:
         if number % 25 == 0:
             restored.queue()
             snapshot = msgspec.msgpack.encode(restored.grouper.state)
-            restored.grouper = Grouper(msgspec.msgpack.decode(snapshot, type=GrouperState))
+            restored.grouper = Grouper(decode_msgpack(snapshot, type=GrouperState))
     assert len(steady.queue()) > 3
     assert restored.queue() == steady.queue()
 

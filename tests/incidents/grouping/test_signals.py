@@ -5,6 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from garrison.core.decoding import decode_json
 from garrison.history.columns import COALESCED_COLUMNS
 from garrison.incidents.grouping.signals import Signal, collect_signals
 from tests.incidents.lab import START, alert_line
@@ -13,7 +14,7 @@ from tests.incidents.lab import START, alert_line
 def read_signal(line: bytes) -> Signal:
     (signal,), malformed = collect_signals([line])
     assert not malformed
-    return msgspec.json.decode(msgspec.json.encode(signal), type=Signal)
+    return decode_json(msgspec.json.encode(signal), type=Signal)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,6 @@ import binascii
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from msgspec.msgpack import decode
 from msgspec.msgpack import encode as pack
 
 from garrison.alerts.json_text import encode_json
@@ -15,6 +14,7 @@ from garrison.alerts.record import Context
 from garrison.alerts.spool_record import AGE_FIELD, SpoolBatch, pick_column_values
 from garrison.alerts.stored_text import to_duckdb_text
 from garrison.analysis.event import FROM_WINDOWS, LOCAL_AGENT, Arrival, Verdict
+from garrison.core.decoding import decode_msgpack
 from tests.oracle.records import alert_object as record
 
 MAX_FIELDS_BYTES = 512 << 10
@@ -44,7 +44,7 @@ def read_columns(batch: SpoolBatch) -> SpoolColumns:
         if batch.stand_in
         else binascii.a2b_base64(batch.body)
     )
-    return decode(body, type=SpoolColumns)
+    return decode_msgpack(body, type=SpoolColumns)
 
 
 def build_columns(events: Sequence[tuple[Arrival, Verdict]], context: Context) -> SpoolColumns:

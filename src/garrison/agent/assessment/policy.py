@@ -14,6 +14,8 @@ from typing import Annotated, Literal
 import msgspec
 import yaml
 
+from garrison.core.decoding import convert
+
 MAX_DEPTH = 12
 """Maximum YAML nesting depth of a policy file. Normal policies have six levels."""
 
@@ -75,7 +77,7 @@ def decode_policy(content: bytes) -> PolicyFile:
     """Parse and validate an SCA policy from YAML. Raises `InvalidPolicyFile`."""
     try:
         _reject_aliases_and_deep_nesting(content)
-        policy_file = msgspec.convert(yaml.load(content, _LOADER), PolicyFile, strict=False)
+        policy_file = convert(yaml.load(content, _LOADER), PolicyFile, strict=False)
     except (yaml.YAMLError, msgspec.ValidationError) as error:
         raise InvalidPolicyFile(" ".join(str(error).split())) from error
     ((number, count),) = Counter(check.id for check in policy_file.checks).most_common(1)

@@ -21,6 +21,8 @@ from dataclasses import dataclass
 from pathlib import PurePath
 from typing import NamedTuple
 
+from garrison.core.decoding import load_json
+
 MAX_LINE_BYTES = 65278
 """Maximum length of a log line or event text that fits into one agent message."""
 
@@ -203,7 +205,7 @@ def encode_positions(positions: Iterable[Position]) -> bytes:
 
 def decode_positions(text: bytes) -> list[Position]:
     """Decode read positions from the JSON of positions.json. Raises ValueError if it is invalid."""
-    value = json.loads(text)
+    value = load_json(text)
     if not isinstance(value, dict) or value.get("version") != 1 or not isinstance(value.get("files"), list):
         raise ValueError("it holds no list of positions")
     return [_decode_position(entry) for entry in value["files"]]

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from typing import Annotated, Any
 
-from msgspec import convert
-
 from garrison.api.agents.routes import AGENTS
 from garrison.api.agents.views import select_agent_rows
 from garrison.api.http.envelope import Failures, build_list_response_messages
@@ -17,6 +15,7 @@ from garrison.api.http.routes import Call
 from garrison.api.http.typed_routes import TypedRoutes
 from garrison.api.ports import Api
 from garrison.cluster.status.lost_agents import find_connection_loss_time
+from garrison.core.decoding import convert
 from garrison.web.answers.lost_agents import LOST_AGENTS, LostAgent
 from garrison.web.answers.results import Listed
 

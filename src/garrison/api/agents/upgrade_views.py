@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Annotated
 
-from msgspec import convert
-
 from garrison.api.agents import filters
 from garrison.api.agents.items import SHAPE
 from garrison.api.agents.routes import AGENTS, AGENTS_OR_ALL
@@ -34,6 +32,7 @@ from garrison.api.http.routes import Call, Route, route
 from garrison.api.http.typed_routes import TypedRoutes
 from garrison.api.ports import Api
 from garrison.core.batches import batched
+from garrison.core.decoding import convert
 from garrison.core.times import format_iso_time
 from garrison.upgrades.orders import REFUSALS
 from garrison.upgrades.plan import TIMEOUT

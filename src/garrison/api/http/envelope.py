@@ -14,11 +14,11 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import msgspec
 import orjson
 
 from garrison.api.http.codes import CODES, REMEDIATIONS
 from garrison.api.http.errors import ApiError
+from garrison.core.decoding import convert
 from garrison.web.answers.results import FailedItems
 
 JSON = "application/json; charset=utf-8"
@@ -94,7 +94,7 @@ class Failures:
 
     def describe(self) -> list[FailedItems]:
         """Return the failures for a `Listed` result."""
-        return msgspec.convert(self.build_failed_items(), list[FailedItems])
+        return convert(self.build_failed_items(), list[FailedItems])
 
     def _encode_id(self, item_id: str) -> str | int:
         return int(item_id) if self._are_numbers and _id_sort_key(item_id)[0] == 0 else item_id

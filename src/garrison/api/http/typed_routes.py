@@ -28,6 +28,7 @@ from garrison.api.http.listing import ListOptions
 from garrison.api.http.parameters import LIST, Parameter, Values, parse_list_options
 from garrison.api.http.routes import OCTETS, Body, Call, Route, route
 from garrison.api.ports import Api
+from garrison.core.decoding import convert
 from garrison.core.log import printable
 from garrison.web.answers.results import Listed, Message
 
@@ -137,7 +138,7 @@ def _declare_body(declared: Annotation) -> Body:
 def _convert_body(body: Any, body_type: Any) -> Any:
     """Return a checked body as its struct. The items of a `dict` member are checked only here."""
     try:
-        return msgspec.convert(body, body_type) if isinstance(body, dict) else body
+        return convert(body, body_type) if isinstance(body, dict) else body
     except msgspec.ValidationError as error:
         raise malformed_request_error(printable(str(error), 200)) from error
 

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
 from typing import NamedTuple
 
-from msgspec import ValidationError, convert
+from msgspec import ValidationError
 from msgspec.structs import replace
 
 from garrison.api.agents.items import MANAGER_ID, NEVER, AgentRow, build_manager_row
@@ -34,6 +34,7 @@ from garrison.api.vulnerabilities.views import call_local_node
 from garrison.cluster.rpc.agents import ListResponses
 from garrison.core.agent_scope import AgentScope
 from garrison.core.blocks import DEFAULT_TIMEOUT_S, READY_BLOCKS
+from garrison.core.decoding import convert
 from garrison.core.errors import GarrisonError
 from garrison.core.log import printable
 from garrison.core.rpc import Document

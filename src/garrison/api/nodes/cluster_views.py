@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Meta, convert
+from msgspec import Meta
 from msgspec.structs import replace
 
 from garrison.api.agents.routes import NODE
@@ -35,6 +35,7 @@ from garrison.cluster.rpc.failover import (
 from garrison.cluster.rpc.status import ClusterStatus, ListChanges, ShowClusterStatus, ShowMinutes
 from garrison.cluster.status.history import MAX_MINUTES
 from garrison.config.settings import redact_text
+from garrison.core.decoding import convert
 from garrison.core.errors import Refused
 from garrison.core.rpc import A, Acknowledged, Request, decode_request, to_json_values
 from garrison.filesync.manifest import shared_file_kind

@@ -27,6 +27,7 @@ from garrison.access.oidc import (
 )
 from garrison.api.oidc.id_token import verify_id_token, verify_signature
 from garrison.api.oidc.ticket import LoginTicket
+from garrison.core.decoding import decode_json
 from garrison.core.errors import Refused
 from garrison.core.log import printable
 from garrison.outputs.connection_client import describe_failure
@@ -174,7 +175,7 @@ def _build_tls_context(ca_certificates: str) -> ssl.SSLContext:
 
 async def _discover(client: _BoundedClient, issuer: str) -> Discovery:
     response = await _get(client, f"{issuer.rstrip('/')}/.well-known/openid-configuration")
-    discovery = msgspec.json.decode(response.content, type=Discovery)
+    discovery = decode_json(response.content, type=Discovery)
     if discovery.issuer != issuer:
         raise Refused(
             f"the issuer is wrong: the provider calls itself {printable(discovery.issuer)}", REFUSED_CODE
@@ -212,7 +213,7 @@ async def _fetch_userinfo(client: _BoundedClient, url: str, access_token: str, k
     response = await _get(client, url, Authorization=f"Bearer {access_token}")
     if _is_jwt(response):
         return verify_signature(response.text, keys).claims
-    return msgspec.json.decode(response.content, type=dict[str, Any])
+    return decode_json(response.content, type=dict[str, Any])
 
 
 async def _get(client: _BoundedClient, url: str, **headers: str) -> httpx2.Response:

@@ -16,6 +16,7 @@ import msgspec
 from msgspec import Meta, Raw, Struct, field
 
 from garrison.api.otlp.records import MAX_RECORDS, ScopeLogs, build_too_large_error, require_small_header
+from garrison.core.decoding import decode_json
 
 MAX_COMMAS = 4_000_000
 """Bounds the memory of the lists of a request before they are decoded."""
@@ -124,7 +125,7 @@ def iter_scopes(body: bytes) -> Iterator[ScopeLogs]:
     if body.count(b",") > MAX_COMMAS:
         raise build_too_large_error(f"{MAX_COMMAS} commas")
     try:
-        groups = msgspec.json.decode(_replace_invalid_characters(body), type=_Request).resource_logs
+        groups = decode_json(_replace_invalid_characters(body), type=_Request).resource_logs
         if groups is None and body.translate(None, b" \t\r\n") != b"{}":
             raise ValueError(
                 "resourceLogs is missing"
@@ -132,10 +133,10 @@ def iter_scopes(body: bytes) -> Iterator[ScopeLogs]:
         if len(groups or ()) > MAX_RECORDS:
             raise build_too_large_error(f"{MAX_RECORDS} resources")
         for encoded_group in groups or ():
-            group = msgspec.json.decode(encoded_group, type=_ResourceLogs)
+            group = decode_json(encoded_group, type=_ResourceLogs)
             resource = _to_dict(_decode_header(group.resource).attributes or ())
             for encoded_scope in group.scope_logs or ():
-                scope = msgspec.json.decode(encoded_scope, type=_ScopeLogs)
+                scope = decode_json(encoded_scope, type=_ScopeLogs)
                 yield ScopeLogs(resource, _decode_header(scope.scope).name or "", scope.log_records or ())
     except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError("not a request in JSON") from error
@@ -161,7 +162,7 @@ def _decode_header(encoded: Raw) -> _Header:
     require_small_header(len(encoded))
     if bytes(encoded) in (b"", b"null"):
         return _Header()
-    return msgspec.json.decode(encoded, type=_Header, strict=False)
+    return decode_json(encoded, type=_Header, strict=False)
 
 
 def _to_dict(pairs: Iterable[_Pair]) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from msgspec import Struct, convert
+from msgspec import Struct
 
 from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES, Filters, Period, build_filter
 from garrison.cli.history.results import (
@@ -26,6 +26,7 @@ from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option, print_error, print_table
 from garrison.cluster.control.client import call_control_socket, print_json
+from garrison.core.decoding import convert
 from garrison.core.errors import TEMPORARY_CODES, CoordinationError, GarrisonError, NodeUnavailable, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import validate_and_convert

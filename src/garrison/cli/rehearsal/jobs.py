@@ -17,6 +17,7 @@ from garrison.cli.rehearsal.job_client import (
 from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import format_table, print_error
 from garrison.cluster.control.client import print_json
+from garrison.core.decoding import convert
 from garrison.core.errors import GarrisonError
 from garrison.core.times import format_utc_time
 from garrison.history.rehearsal.orders import JobId
@@ -69,7 +70,7 @@ def run(options: argparse.Namespace) -> int:
 
 def _parse_job_id(text: str) -> str:
     try:
-        msgspec.convert(text, JobId)
+        convert(text, JobId)
     except msgspec.ValidationError as error:
         raise argparse.ArgumentTypeError(
             f"{text!r} is not the id of a job; 'garrison jobs' lists them"

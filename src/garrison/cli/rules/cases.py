@@ -17,6 +17,7 @@ from garrison.analysis.modules.stored_windows_event import to_agent_message
 from garrison.analysis.native import IndicatorFeed, Intel, normalize_indicator
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
+from garrison.core.decoding import convert
 
 CASE_TIME = 1_795_608_000.0
 """The fixed arrival time of all logs in a test case (noon UTC on a Wednesday), so that results do not depend on the
@@ -50,7 +51,7 @@ def parse_rule_test_case(json_value: Any) -> RuleCase:
 
     Raises `ValueError` if it is invalid or has an unknown `expect...` key; other unknown keys are ignored.
     """
-    case = msgspec.convert(json_value, RuleCase)
+    case = convert(json_value, RuleCase)
     for name in json_value:
         if name.startswith("expect") and name not in RuleCase.__struct_fields__:
             raise ValueError(f"unknown member {name!r}")

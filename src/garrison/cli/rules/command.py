@@ -10,8 +10,6 @@ from dataclasses import replace
 from itertools import count
 from pathlib import Path
 
-import msgspec
-
 from garrison.analysis.compile import compile_program
 from garrison.analysis.explain import explain_syslog_header_parsing
 from garrison.analysis.intel_reader import read_intel
@@ -23,6 +21,7 @@ from garrison.cli.rules.check_rules import load_installed_ruleset
 from garrison.cli.rules.proposal import RuleProposal, UnusableSamples, propose_rule
 from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import find_home_directory
+from garrison.core.decoding import decode_json
 from garrison.core.errors import ConfigError, RuleError, StoreError
 from garrison.core.log import printable
 
@@ -194,8 +193,8 @@ def _run_test_cases(options: argparse.Namespace) -> int:
             if not line.strip():
                 continue
             try:
-                case = parse_rule_test_case(msgspec.json.decode(line))
-            except (ValueError, RecursionError) as error:
+                case = parse_rule_test_case(decode_json(line))
+            except ValueError as error:
                 raise StoreError(f"{path}:{number}", f"invalid case: {error}") from error
             total += 1
             if failures := find_failed_test_expectations(program, case, intel):

@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import shutil
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 from pathlib import Path
 from typing import Annotated
@@ -21,6 +21,7 @@ import msgspec
 from msgspec import Meta
 
 from garrison.analysis.event import Arrival
+from garrison.core.decoding import guard_depth
 from garrison.core.errors import PeerError
 from garrison.history.rehearsal.period import Moment
 from garrison.wire.receipts import MAX_AGE_S
@@ -41,8 +42,8 @@ _Row = tuple[
     Annotated[str, Meta(max_length=1)], bytes, bytes, Moment, Annotated[float, Meta(ge=0, le=MAX_AGE_S)]
 ]
 """The queue, location, message, time of receipt and age of an event."""
-_BLOCK_DECODER: msgspec.msgpack.Decoder[list[_Row]] = msgspec.msgpack.Decoder(
-    Annotated[list[_Row], Meta(max_length=BLOCK_BYTES // ROW_BYTES)]
+_decode_rows: Callable[[bytes], list[_Row]] = guard_depth(
+    msgspec.msgpack.Decoder(Annotated[list[_Row], Meta(max_length=BLOCK_BYTES // ROW_BYTES)]).decode
 )
 
 
@@ -123,7 +124,7 @@ def _decode_block(block: bytes) -> list[_Row]:
     try:
         data = decompressor.decompress(block, MAX_BLOCK_BYTES)
         if decompressor.eof:
-            return _BLOCK_DECODER.decode(data)
-    except (zlib.error, msgspec.MsgspecError, ValueError, RecursionError) as error:
+            return _decode_rows(data)
+    except (zlib.error, ValueError) as error:
         raise PeerError("a block is damaged") from error
     raise PeerError("a block is cut off or too large")

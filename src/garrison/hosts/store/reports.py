@@ -17,7 +17,7 @@ import orjson
 from msgspec import Meta, Struct
 from msgspec.structs import astuple
 
-from garrison.core.decoding import load_json
+from garrison.core.decoding import convert, load_json
 from garrison.core.errors import PeerError
 from garrison.hosts.tables import Cell, HostTable
 
@@ -157,7 +157,7 @@ def make_row_report(
     if len(checksum) > MAX_SHORT_TEXT or not checksum.isascii():
         raise PeerError("'checksum' is not a checksum")
     try:
-        cells = astuple(msgspec.convert(fields, _build_row_struct_type(table), strict=False))
+        cells = astuple(convert(fields, _build_row_struct_type(table), strict=False))
         _pack(cells)  # refuses lone surrogates
     except (msgspec.ValidationError, UnicodeEncodeError):
         cells = tuple(

@@ -22,6 +22,7 @@ import msgspec
 from garrison.config.sections.schedule import ScheduleConfig
 from garrison.coordination.link import Bucket, ClusterLink
 from garrison.core.clock import Clock
+from garrison.core.decoding import decode_msgpack
 from garrison.core.errors import CoordinationError, GarrisonError
 from garrison.core.log import ProgramAdapter, printable
 from garrison.core.times import DAY_S
@@ -134,7 +135,7 @@ class Cursor:
                 deps, bucket, key, position, await bucket.create(key, msgspec.msgpack.encode(position))
             )
         try:
-            return cls(deps, bucket, key, msgspec.msgpack.decode(entry.value, type=Position), entry.revision)
+            return cls(deps, bucket, key, decode_msgpack(entry.value, type=Position), entry.revision)
         except msgspec.MsgspecError:
             raise CollectorError("its position in the cluster is damaged") from None
 

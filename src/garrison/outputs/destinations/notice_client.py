@@ -16,6 +16,7 @@ import orjson
 
 from garrison.config.outputs.model import Audience
 from garrison.coordination.link import BucketEntry, BucketWrite
+from garrison.core.decoding import convert
 from garrison.core.errors import Conflict, PeerError
 from garrison.core.rpc import Document, decode, encode
 from garrison.core.times import DAY_S, format_iso_time
@@ -84,7 +85,7 @@ class NoticeDestination(Destination):
         audience = self._audience
         if audience.is_report or record.at.timestamp() < int(audience.since):
             return None
-        incident = msgspec.convert(record.fields["incident"], IncidentState)
+        incident = convert(record.fields["incident"], IncidentState)
         if audience.customer is None and (severity := incident.provider_severity) is not None:
             news_count = incident.news_count - incident.customer_news_count
             return (
