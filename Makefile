@@ -6,6 +6,7 @@ QUICK_TESTS := access agent alerts analysis cluster config core correlation inge
 # The marks that `make test` leaves out, and its processes. Tests that wait overlap with tests that compute.
 LEAVE_OUT ?= network long
 WORKERS ?= 3
+PYTEST_OPTIONS ?=
 KEEP ?=
 VERBOSE ?=
 # Number of simulated clusters; each takes about 0.2 CPU-seconds, and each fifth one 1.5.
@@ -24,7 +25,7 @@ CORE_SOURCES := $(shell find native/src -name '*.rs') $(wildcard native/*.*)
 REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: deb-tools rpm-tools wheels debs rpms repositories packages checksums test-packages soak leaks
-.PHONY: lint test-core
+.PHONY: lint lint-python lint-core test-core test-plain
 .PHONY: chart test-kubernetes
 .PHONY: docs reference pictures
 .PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos equivalence losses check format deps lock clean bench-analysis bench-detection bench-memory bench-sharing bench-shippers bench-sigma bench-indicators bench-history bench-release fuzz
@@ -32,7 +33,7 @@ REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored; VERBOSE=1 prints every command and its output"
-	@echo "make test          the tests that need less than a CPU second, and one real cluster; says what it left out"
+	@echo "make test          the short tests, one case of each long table, and one real cluster; says what it left out"
 	@echo "make test-quick    the quick tests of protocols, configuration, detection and cluster logic, in under two minutes"
 	@echo "make test-full     all tests but those of networks, in one queue"
 	@echo "make test-core     the unit tests of the native core"
@@ -81,7 +82,7 @@ demo: .venv/.installed
 
 test: .venv/.compiled
 	@scripts/debian-packages --if-root
-	@$(PYTEST) -n $(WORKERS) --repeat-failed $(LEAVE_OUT:%=--leave-out %)
+	@$(PYTEST) -n $(WORKERS) --repeat-failed $(LEAVE_OUT:%=--leave-out %) $(PYTEST_OPTIONS)
 
 test-quick: .venv/.installed
 	@$(PYTEST) -n 3 -m 'not slow and not long and not hypothesis' $(QUICK_TESTS:%=tests/%)
@@ -92,6 +93,13 @@ test-full:
 
 test-core:
 	@cd native && cargo test --quiet --locked --no-default-features
+
+# A plain clone has no reference data beside it, and must still collect every test. The copy keeps the bytecode.
+test-plain: .venv/.compiled
+	@plain=$$(mktemp -d) && trap 'rm -rf "$$plain"' EXIT && mkdir "$$plain/garrison" && \
+	  { git ls-files -z; find src tests -name '*.pyc' -print0; } | xargs -0 cp -a --parents -t "$$plain/garrison" && \
+	  cd "$$plain/garrison" && \
+	  { env -u GARRISON_REFERENCE "$(CURDIR)/$(PYTHON)" -m pytest --collect-only >../log || { tail -n 40 ../log; exit 1; }; }
 
 test-network: .venv/.installed
 	@scripts/debian-packages
@@ -127,11 +135,15 @@ leaks: .venv/.installed
 
 check: lint test-core fuzz test-full
 
-lint: .venv/.installed
+lint: lint-python lint-core
+
+lint-python: .venv/.installed
 	@$(PYTHON) -m ruff format --check src tests
 	@$(PYTHON) -m ruff check src tests
 	@$(PYTHON) -m mypy
 	@$(PYTHON) -m mypy.stubtest garrison_core --mypy-config-file pyproject.toml --allowlist native/stubtest-allowlist.txt
+
+lint-core:
 	@cd native && cargo fmt --check && cargo clippy --quiet --locked -- -D warnings
 
 fuzz:

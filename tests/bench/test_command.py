@@ -117,7 +117,12 @@ def value(result: Result, name: str) -> float:
     return result.figures[name].value
 
 
-pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
+COVERED = "bench cli cluster config core enrollment ingest node registry wire".split()
+pytestmark = [
+    pytest.mark.covers(*(f"src/garrison/{name}" for name in COVERED)),
+    pytest.mark.engine,
+    pytest.mark.timeout(900),
+]
 
 
 @pytest.mark.long

@@ -12,8 +12,12 @@ from tests.chaos.faults import SHORT
 from tests.chaos.play import play
 from tests.network.hosts import Namespaces, why_no_namespaces
 
+COVERED = """agent alerts cluster coordination core correlation enrollment filesync history incidents ingest node outputs
+pipeline registry""".split()
+
 
 @pytest.mark.long
+@pytest.mark.covers("native/src", "tests/network/hosts.py", *(f"src/garrison/{name}" for name in COVERED))
 @pytest.mark.engine
 @pytest.mark.timeout(900)
 @pytest.mark.invariant

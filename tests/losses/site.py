@@ -22,6 +22,7 @@ from tests.losses.disk import LoopDisk
 from tests.network.hosts import Loopback, end, must
 from tests.support.cluster import end_engine
 from tests.support.ports import free_ports
+from tests.support.wait import poll
 
 AGENTS = 5
 LINES_PER_S = 500
@@ -209,11 +210,7 @@ class Site:
 
     def until(self, condition: Callable[[], Any], within_s: float, what: str) -> None:
         """Returns once `condition` is true."""
-        deadline = time.monotonic() + within_s
-        while not condition():
-            if time.monotonic() > deadline:
-                raise AssertionError(f"not within {within_s:g} s: {what}\n{self.node.said()}")
-            time.sleep(0.1)
+        poll(condition, within_s, what, self.node.said)
 
     def until_caught_up(self) -> None:
         """Lines arrive within a second of their writing."""

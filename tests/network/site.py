@@ -27,11 +27,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from garrison.cli.cluster.wait import wait_for_sync
+from garrison.cli.target.client import LocalTarget
 from garrison.cluster.control.client import send_raw_command
-from garrison.core.errors import GarrisonError
 from tests.network.hosts import Namespaces, must
 from tests.support.forked import Forked, run_garrison
-from tests.support.wait import passes
+from tests.support.wait import poll
 
 KEY = "0123456789abcdef0123456789abcdef"
 GARRISON = (sys.executable, "-m", "garrison.cli.main")
@@ -250,18 +251,10 @@ class Site:
                 self.wait(host.is_ready, within_s=120, what=f"{host.name} is ready")
 
     def wait_for_cluster(self, *managers: Host, within_s: float = 120.0) -> Host:
-        """Return the master, once each of these nodes sees all of them and the same master."""
-
-        def master() -> Host | None:
-            views = [manager.nodes() for manager in managers]
-            masters = {
-                next((name for name in view if view[name]["type"] == "master"), None) for view in views
-            }
-            if len(masters) > 1 or None in masters or any(len(view) < len(managers) for view in views):
-                return None
-            return next(manager for manager in managers if manager.ask("role")["type"] == "master")
-
-        return self.wait(master, within_s=within_s, what="one master, and all nodes see each other")
+        """Return the master, once these nodes are in sync as `garrison cluster wait` sees it."""
+        target = LocalTarget(managers[0].home)
+        self.wait(lambda: wait_for_sync(target, 10, len(managers)), within_s, "all nodes in sync")
+        return next(manager for manager in managers if manager.ask("role")["type"] == "master")
 
     def wait_until_healthy(self, *managers: Host, within_s: float = 60.0) -> None:
         """Wait until `garrison cluster status` ends with 0 on each of these nodes."""
@@ -274,21 +267,8 @@ class Site:
                 time.sleep(4 * POLL_S)
 
     def wait(self, condition: Callable[[], Any], within_s: float = 60.0, what: str = "") -> Any:
-        """Return the first true value of `condition`; after `within_s`, fail with the end of each log.
-
-        A temporary failure of a node counts as false.
-        """
-        deadline = time.monotonic() + within_s
-        while True:
-            is_last = time.monotonic() > deadline
-            try:
-                if value := condition():
-                    return value
-            except GarrisonError as fault:
-                if not passes(fault):
-                    raise
-            assert not is_last, f"not within {within_s:g} s: {what or condition}\n{self._logs()}"
-            time.sleep(POLL_S)
+        """Do what `poll` does, and fail with the end of each log."""
+        return poll(condition, within_s, what, self._logs)
 
     def watch(self, condition: Callable[[], Any], for_s: float, what: str) -> None:
         """Fail if `condition` becomes false during the next `for_s` seconds."""

@@ -15,9 +15,8 @@ import httpx2
 import pytest
 
 from garrison.api.route_table import build_all_routes
-from tests.support.api.client import ApiClient, first_password
+from tests.support.api.client import NOT_REACHED, ApiClient, first_password
 from tests.support.cluster import KEY, Cluster, cluster
-from tests.support.wait import NOT_REACHED
 
 RULE = b'<group name="lab,"><rule id="100500" level="5"><match>hello there</match><description>greeting</description></rule></group>'
 AGENT_CONF = b"<agent_config><localfile><location>/x</location><log_format>syslog</log_format></localfile></agent_config>"

@@ -27,7 +27,8 @@ from tests.simulation.host import NodeClasses
 from tests.simulation.world import simulate
 
 SEED = 1
-pytestmark = pytest.mark.long
+COVERED = "cluster coordination core correlation filesync history incidents ingest node registry".split()
+pytestmark = [pytest.mark.long, pytest.mark.covers(*(f"src/garrison/{name}" for name in COVERED))]
 
 
 def found(story: stories.Story, node_classes: NodeClasses, plant: Callable[[], None] = lambda: None) -> str:

@@ -30,7 +30,7 @@ from garrison.config.template import IDENTITY
 from garrison.core.errors import GarrisonError, Refused
 from tests.support.forked import Forked, run_garrison
 from tests.support.ports import free_ports, is_listening
-from tests.support.wait import MAX_PAUSE_S, passes
+from tests.support.wait import MAX_PAUSE_S, is_temporary, poll
 
 KEY = "0123456789abcdef0123456789abcdef"
 FORM = os.environ.get("GARRISON_TEST_OPTIONS", "")
@@ -246,7 +246,7 @@ class Cluster:
             try:
                 return (self.ask(name, command, arguments),)
             except Refused as refusal:
-                if passes(refusal):
+                if is_temporary(refusal):
                     was_lost = True
                     raise
                 if was_lost:
@@ -313,29 +313,11 @@ class Cluster:
         return found.pop() if len(found) == 1 else None
 
     def wait(self, condition: Callable[[], Any], within_s: float = 60.0, what: str = "") -> Any:
-        """Return the first true value of `condition`; after `within_s`, fail with the end of each log.
+        """Do what `poll` does, and fail with the end of each log."""
+        return poll(condition, within_s, what, self._read_logs)
 
-        A temporary failure (`wait.passes`) counts as false.
-        """
-        deadline, pause_s = time.monotonic() + within_s, 0.02
-        while True:
-            value, fault = _look(condition)
-            if value:
-                return value
-            if time.monotonic() > deadline:
-                words = "\n".join(f"--- {node.name}\n{node.log()[-1500:]}" for node in self.nodes.values())
-                raise AssertionError(f"not within {within_s:g} s: {what or condition}\n{words}") from fault
-            time.sleep(pause_s)
-            pause_s = min(pause_s * 1.2, MAX_PAUSE_S)
-
-
-def _look(condition: Callable[[], Any]) -> tuple[Any, GarrisonError | None]:
-    try:
-        return condition(), None
-    except GarrisonError as fault:
-        if not passes(fault):
-            raise
-        return None, fault
+    def _read_logs(self) -> str:
+        return "\n".join(f"--- {node.name}\n{node.log()[-1500:]}" for node in self.nodes.values())
 
 
 @contextmanager

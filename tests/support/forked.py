@@ -3,7 +3,7 @@
     done = run_garrison(["cluster", "status"], {"GARRISON_HOME": str(home)})     # as subprocess.run with text
     node = Forked(["node", "--home", str(home)], out=log, err=log)               # as subprocess.Popen
 
-All are forked from a server that has imported the modules once. `tests/cli`, the demo and the benchmarks
+All are forked from a server that has run `preloaded` once. `tests/cli`, the demo and the benchmarks
 cover the normal start. `prepare` runs in the new process before the command.
 """
 
@@ -18,18 +18,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 _SERVER = multiprocessing.get_context("forkserver")
-_SERVER.set_forkserver_preload(
-    [
-        "tests.support.forked",
-        "garrison.cli.setup.init",
-        "garrison.cli.cluster.command",
-        "garrison.cli.run.node",
-        "garrison.node.service",
-        "garrison.api.backend.service",
-        "garrison.node.console",
-        "garrison.console.page_table",
-    ]
-)
+_SERVER.set_forkserver_preload(["tests.support.forked", "tests.support.preloaded"])
 
 
 def _live(

@@ -12,8 +12,9 @@ from typing import Any
 
 import httpx2
 
-from tests.support.wait import MAX_PAUSE_S, NO_MASTER
+from tests.support.wait import POLL_S
 
+NOT_REACHED, NO_MASTER = 3018, 3023
 ELECTED_WITHIN_S = 60.0
 
 
@@ -73,7 +74,7 @@ class ApiClient:
             )
             if done.status_code == expect or not _is_election(done) or time.monotonic() > deadline:
                 return done
-            time.sleep(MAX_PAUSE_S)
+            time.sleep(POLL_S)
 
     def get(self, path: str, *, expect: int = 200, **query: Any) -> Any:
         """GET."""

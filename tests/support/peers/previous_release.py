@@ -66,7 +66,8 @@ def _install(sources: bytes, folder: Path) -> None:
 
 def _build_core(folder: Path) -> Path:
     """Return the wheel of the release's core. It uses the compiled crates and the Rust of this checkout."""
-    crate, compiled = folder / "native", ROOT / "native/target/release"
+    crate = folder / "native"
+    compiled = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "native/target"), "release")
     # Both cores have one file name. In a shared folder, cargo would later take the old one for the present one.
     if compiled.exists():
         own_files = shutil.ignore_patterns("*garrison*", "incremental")
