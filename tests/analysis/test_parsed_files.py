@@ -23,7 +23,7 @@ def outcome(
     made: Source, parsed: ParsedFiles | None
 ) -> tuple[int | None, dict[str, bytes], list[Diagnostic]]:
     """Return the result for one line, and the warnings."""
-    program = compile_program(made, parsed=parsed)
+    program = compile_program(made, parsed=parsed or ParsedFiles(max_bytes=0))
     verdict = Analyzer(program, host_name=b"gate").analyze(
         Arrival(queue="1", location=b"/x", message=LINE, at=1.0)
     )

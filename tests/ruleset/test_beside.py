@@ -11,7 +11,6 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
@@ -54,7 +53,7 @@ def site_source(rules: str, decoders: str = "") -> Source:
 
 
 def site(rules: str, decoders: str = "") -> Program:
-    return compile_program(site_source(rules, decoders), parsed=PARSED_FILES_CACHE)
+    return compile_program(site_source(rules, decoders))
 
 
 def arrival(log: str) -> Arrival:

@@ -19,7 +19,6 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.explain import explain_as_lines
 from garrison.analysis.native import Arrivals
-from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
@@ -70,14 +69,14 @@ def add_rules(source: Source, files: Mapping[str, str]) -> Source:
 def layered(stock: str, own: str = "", *, path: str = STOCK_FILE) -> Program:
     """The starter ruleset behind a small stand-in for the stock set."""
     source = add_rules(load_ruleset_from_folder(FOLDER), {path: stock and ROOT + stock, OWN_FILE: own})
-    program = compile_program(source, parsed=PARSED_FILES_CACHE)
+    program = compile_program(source)
     assert not program.warnings
     return program
 
 
 @cache
 def stock_program() -> Program:
-    return compile_program(with_stock_set(), parsed=PARSED_FILES_CACHE)
+    return compile_program(with_stock_set())
 
 
 def judge(program: Program, logs: Iterable[str]) -> list[Verdict]:

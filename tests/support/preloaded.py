@@ -14,7 +14,6 @@ from pathlib import Path
 from jinja2 import FileSystemBytecodeCache
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.source import Source, SourceFile
 from garrison.cli.main import make_parser
 from garrison.cli.subcommand import list_subcommands
@@ -42,7 +41,7 @@ with gc_disabled():
     for command in list_subcommands(make_parser()):
         command.load_options()
     starter = Source(decoders=_read_starter_files("decoders"), rules=_read_starter_files("rules"))
-    compile_program(starter, parsed=PARSED_FILES_CACHE)
+    compile_program(starter)
     # Jinja checks the source's digest, but not the options that `render` gives it.
     options_digest = hashlib.sha256(Path(render.__file__).read_bytes()).hexdigest()[:16]
     render.build_jinja_environment().bytecode_cache = FileSystemBytecodeCache(pattern=f"{options_digest}-%s")

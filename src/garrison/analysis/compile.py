@@ -10,7 +10,7 @@ from garrison.analysis.decoders.tree import ForestBuilder, decoder_names
 from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.intel_fields import INTEL_FIELDS, parse_intel_fields
-from garrison.analysis.parsed_files import ParsedFiles
+from garrison.analysis.parsed_files import PARSED_FILES_CACHE, ParsedFiles
 from garrison.analysis.program import Program, Rule, StarterLayer
 from garrison.analysis.roster import find_ambiguous_agent_fields, names_agent_fields
 from garrison.analysis.rules import cdb
@@ -28,14 +28,13 @@ _ANY_DECODER = re.compile(rb"""<decoder\b[^>]*?\bname=["']([^"'<>]+)["']""", re.
 """Matches the decoder names in a broken file, so that rules which refer to them cause no follow-up errors."""
 
 
-def compile_program(source: Source, *, parsed: ParsedFiles | None = None) -> Program:
+def compile_program(source: Source, *, parsed: ParsedFiles = PARSED_FILES_CACHE) -> Program:
     """Compile a ruleset's files into a `Program`.
 
     Raises `RuleError` with all errors; warnings go to `Program.warnings`.
 
     `parsed` is a cache of files parsed by earlier compilations.
     """
-    parsed = parsed or ParsedFiles(max_bytes=0)
     if source.thresholds.is_strict:
         source = _leave_out_further_layers(source, parsed)
     diagnostics: list[Diagnostic] = list(source.faults)

@@ -14,7 +14,6 @@ from typing import Any
 import orjson
 
 from garrison.analysis.compile import compile_program, compile_skipping_broken_files
-from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.analysis.source import Source, SourceFile, Thresholds
@@ -66,7 +65,7 @@ class RulesetStore:
         source = self._read_ruleset_files(config)
         try:
             with gc_disabled():
-                program = compile_program(source, parsed=PARSED_FILES_CACHE)
+                program = compile_program(source)
                 load_into_core(program)  # here, so that a reload does not pause the event loop
         except RuleError as error:
             self._record_and_log_errors(error)

@@ -15,7 +15,6 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.intel_fields import INTEL_FIELDS
 from garrison.analysis.native import Arrivals
-from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.rules.conditions import INTEL_FIELDS as RULE_FIELDS
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
@@ -204,7 +203,7 @@ def test_no_silence_of_another_rule_hides_a_hit_and_a_strict_ruleset_keeps_the_l
         site(child(100001, "", 'level="0"', "200101")),
     ):
         assert [alert["rule"]["id"] for alert in make_site(program).alert(login(BAD))] == ["208001"]
-    strict = compile_program(replace(with_stock_set(), thresholds=STRICT), parsed=PARSED_FILES_CACHE)
+    strict = compile_program(replace(with_stock_set(), thresholds=STRICT))
     assert make_site(strict).weigh(login(BAD)) == [208001]
 
 
@@ -243,9 +242,7 @@ def test_each_field_of_rules_loads_and_a_misspelled_one_gets_a_warning() -> None
 
 def test_a_site_extends_the_table_of_fields_and_learns_of_a_wrong_line() -> None:
     lines = b"peer.name:destination host\njson/dest_ip:off\nx:target host\n"
-    program = compile_program(
-        replace(load_ruleset_from_folder(FOLDER), lists={INTEL_FIELDS: lines}), parsed=PARSED_FILES_CACHE
-    )
+    program = compile_program(replace(load_ruleset_from_folder(FOLDER), lists={INTEL_FIELDS: lines}))
     assert [warning.found for warning in program.warnings] == ["the line of x is left out"]
     assert make_site(program).weigh('{"peer": {"name": "evil.example:8443"}}') == [208002]
     assert make_site(program).weigh(f'{{"dest_ip": "{BAD}"}}') == []

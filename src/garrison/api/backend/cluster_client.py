@@ -8,7 +8,6 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source
 from garrison.api.rpc import ChangeSharedFile, RunLogTest
@@ -206,7 +205,7 @@ class ApiCluster:
         try:
             source = self._read_ruleset_with(path, content)
             with gc_disabled():
-                program = compile_program(source, parsed=PARSED_FILES_CACHE)
+                program = compile_program(source)
         except RuleError as error:
             return None, error.faults
         except PeerError as error:

@@ -19,7 +19,6 @@ from garrison.analysis.event import INTEL, STARTER, Arrival, RuleInfo, Verdict
 from garrison.analysis.explain import explain_outcome_for_rule
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.native import Intel, Roster, Tally
-from garrison.analysis.parsed_files import ParsedFiles
 from garrison.analysis.program import Program, Rule, map_rule_parents
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, is_set_member
@@ -76,11 +75,7 @@ class RulesetReplay:
     ) -> None:
         self._roster = roster
         self._intel = intel = intel or Intel()
-        parsed = ParsedFiles()
-        self._programs = old, new = (
-            compile_program(current, parsed=parsed),
-            compile_program(changed, parsed=parsed),
-        )
+        self._programs = old, new = (compile_program(current), compile_program(changed))
         self._shares_detection, self._ignores_each_agent = shares_detection, ignores_each_agent
         self._analyzers: dict[str, list[Analyzer]] = {}
         """The analyzers of the present and of the changed ruleset, for each owner of memory."""
