@@ -23,10 +23,10 @@ from garrison.web.answers.notifications import (
     Kind,
     NotificationList,
     PeerAnswer,
+    SearchAlertList,
     SearchAlertState,
     Security,
 )
-from garrison.web.answers.results import Listed
 from garrison.web.answers.searches import SEARCHES
 
 _SETTINGS = {
@@ -73,8 +73,13 @@ def run(options: argparse.Namespace) -> int:
     """Run a subcommand. Return 1 if a test fails."""
     target = create_target_node_client(options)
     if options.action == "search-alerts":
-        states = target.call_api("GET", SEARCH_ALERTS, response_type=Listed[SearchAlertState])
+        states = target.call_api("GET", SEARCH_ALERTS, response_type=SearchAlertList)
         _print_search_alerts(states.affected_items, options)
+        if states.damaged:
+            print(
+                f"WARNING: the searches of {states.damaged} users cannot be read, and raise no alert",
+                file=sys.stderr,
+            )
         return 0
     if options.action == "end-search-alert":
         target.call_api("DELETE", f"{SEARCHES}/{quote(options.id, safe='')}/alert")

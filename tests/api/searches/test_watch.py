@@ -7,8 +7,16 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from garrison.api.searches.watch import MAX_GROUP_ALERTS, SearchWatch
+from garrison.api.searches.watch import (
+    BUCKET,
+    MAX_GROUP_ALERTS,
+    MAX_RECOUNTS,
+    RECOUNT_DELAY_S,
+    Progress,
+    SearchWatch,
+)
 from garrison.core.errors import NodeUnavailable
+from garrison.core.rpc import decode
 from garrison.history.search.messages import CountedValues, ValueCount
 from garrison.registry.group_settings import GroupSettings
 from garrison.registry.model import Agent
@@ -65,6 +73,10 @@ class Lab:
         watch = SearchWatch(self.node.application.api, self.node.hub.link("n"), self, lambda: is_master)
         await watch.check_due_searches()
         return self.events
+
+    async def read_problem(self) -> str:
+        (entry,) = await (await self.node.hub.link("n").open_bucket(BUCKET)).list_entries()
+        return decode(entry.value, Progress).describe_problem()
 
 
 @played
@@ -157,3 +169,36 @@ async def test_each_value_is_counted_apart_and_one_alert_mutes_no_other_value(tm
         *noisy, (other, _), (_, report) = await lab.check(60)
         assert [event["more_groups"] for _, event in noisy] == [3] * MAX_GROUP_ALERTS
         assert other == "[003]" and "more than" in report["problem"] and len(await lab.check(60)) == 3
+
+
+@played
+async def test_a_gap_that_outlasts_its_recounts_is_reported_once_and_stays_in_view(tmp_path: Path) -> None:
+    async with api_node(tmp_path) as node:
+        lab, at = Lab(node), node.clock.now().timestamp() - 200
+        node.alerts.answer = lambda name, request: CountedValues(
+            damaged=int(name == "node02" and request.filter.since <= at)
+        )
+        await lab.watch(node.token)
+        first, last = [
+            event["problem"] for _ in range(2 * MAX_RECOUNTS) for _, event in await lab.check(RECOUNT_DELAY_S)
+        ]
+        assert first.startswith("it was partial: node02") and "stay partial: node02" in last
+        assert (await lab.read_problem()).startswith(last.partition(" and ")[0])
+
+
+@played
+async def test_a_damaged_file_is_reported_and_its_search_catches_up_after_the_repair(tmp_path: Path) -> None:
+    async with api_node(tmp_path) as node:
+        lab = Lab(node)
+        await lab.watch(node.token)
+        await lab.check()
+        until = node.alerts.asked[-1][1].filter.until
+        (file,) = node.application.api.home.root.glob("etc/searches/*.json")
+        content = file.read_bytes()
+        file.write_bytes(content[:-1])
+        assert (await node.call("GET", "/x/v1/search-alerts"))["data"]["damaged"] == 1
+        await lab.watch(await node.user_with("nora", WORKS_ON_NORTH))
+        assert (await lab.check(200))[0][1]["problem"] == "1 files in etc/searches cannot be read"
+        file.write_bytes(content)
+        await lab.check()
+        assert node.alerts.asked[-1][1].filter.until == until + 60

@@ -34,9 +34,10 @@ from garrison.web.answers.notifications import (
     MIN_PERIOD_S,
     SEARCH_ALERTS,
     SearchAlert,
+    SearchAlertList,
     SearchAlertState,
 )
-from garrison.web.answers.results import Listed, Message
+from garrison.web.answers.results import Message
 from garrison.web.answers.searches import SEARCHES
 
 _ALERT = f"{SEARCHES}/{{search_id}}/alert"
@@ -54,11 +55,11 @@ class NewSearchAlert(Struct, frozen=True):
 
 
 @routes.add(f"GET {SEARCH_ALERTS}", READ, "the alerts of your searches and of the users whom you manage")
-async def list_states(call: Call, api: Api) -> Listed[SearchAlertState]:
-    managed = await _read_managed_alerts(call, api)
+async def list_states(call: Call, api: Api) -> SearchAlertList:
+    managed, damaged = await _read_managed_alerts(call, api)
     known = await api.cluster.call_node(api.cluster.name, ListSearchAlerts()) if managed else ()
     states = {state.id: state for state in known}
-    return Listed.of(
+    return SearchAlertList(
         [
             replace(
                 states.get(key, SearchAlertState(key)),
@@ -67,7 +68,9 @@ async def list_states(call: Call, api: Api) -> Listed[SearchAlertState]:
                 alert=search.alert,
             )
             for key, (user, search) in managed.items()
-        ]
+        ],
+        len(managed),
+        damaged=damaged,
     )
 
 
@@ -91,16 +94,21 @@ async def set_alert(call: Call, api: Api, search_id: SearchId, body: NewSearchAl
 
 @routes.add(f"DELETE {_ALERT}", READ, "end the alert of your saved search, or that of a user whom you manage")
 async def remove_alert(call: Call, api: Api, search_id: SearchId) -> Message:
-    managed = await _read_managed_alerts(call, api)
+    managed, _ = await _read_managed_alerts(call, api)
     owner, _ = managed.get(search_id) or await _find_own_search(call, api, search_id)
     await _store_alert(call, api, owner, search_id, None)
     return Message("The search raises no alert")
 
 
-async def _read_managed_alerts(call: Call, api: Api) -> dict[str, tuple[UserSearches, SavedSearch]]:
-    """Return the searches with an alert that the caller may end, by their id. That of another user may name any host."""
+async def _read_managed_alerts(
+    call: Call, api: Api
+) -> tuple[dict[str, tuple[UserSearches, SavedSearch]], int]:
+    """Return the searches with an alert that the caller may end, by their id, and the number of damaged files.
+
+    The search of another user may name any host.
+    """
     call.rights.require_permission_on_any_resource(READ)
-    users, _ = await api.thread_pool(partial(read_all_searches, api.home.root))
+    users, damaged = await api.thread_pool(partial(read_all_searches, api.home.root))
     reads_all = call.rights.allows_on_all_resources(READ, "agent:id")
     return {
         user.make_search_id(search): (user, search)
@@ -108,7 +116,7 @@ async def _read_managed_alerts(call: Call, api: Api) -> dict[str, tuple[UserSear
         if is_own(call, user) or (reads_all and may_delete(call, user))
         for search in user.searches
         if search.alert
-    }
+    }, damaged
 
 
 async def _find_own_search(call: Call, api: Api, search_id: str) -> tuple[UserSearches, SavedSearch]:

@@ -34,7 +34,7 @@ from garrison.api.searches.counts import (
     find_owner_rights,
     parse_saved_query,
 )
-from garrison.api.searches.store import SavedSearch, UserSearches, read_all_searches
+from garrison.api.searches.store import FOLDER, SavedSearch, UserSearches, read_all_searches
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.link import Bucket, BucketEntry, BucketWrite, ClusterLink
 from garrison.core.errors import Conflict, CoordinationError, GarrisonError, PeerError, Refused
@@ -67,6 +67,8 @@ RECOUNT_DELAY_S, MAX_RECOUNTS = 15, 40
 """The periods that a running node still lacks are counted again so often. Then their gap is taken as lasting."""
 PROBLEM_REPEAT_S = DAY_S
 """A search reports a problem at once, and then once in this time. A new problem waits for an hour after the last."""
+GAP_SHOWN_S = 7 * DAY_S
+"""A lasting gap stays in the state of its search for this time after its last report."""
 
 
 class EventSink(Protocol):
@@ -86,6 +88,20 @@ class Missed(Struct, frozen=True):
     tries: int = 0
 
 
+class LastingGap(Struct, frozen=True):
+    """Recounts have given up on periods from `since` to `until`. `reason` is that of the latest one."""
+
+    since: float
+    until: float
+    reason: str
+    reported_at: float
+
+    def describe(self) -> str:
+        """Return the text for the owner of the search."""
+        since, until = format_iso_time(self.since * 1000), format_iso_time(self.until * 1000)
+        return f"counts between {since} and {until} stay partial: {self.reason}"
+
+
 class Progress(Struct):
     """The state of one search. `raised` has the group's key and the end of the period of each recent alert."""
 
@@ -97,13 +113,12 @@ class Progress(Struct):
     missed: dict[str, Missed] = {}
     raised_at: dict[str, float] = {}
     """The form of `raised` that release 0.5.0 knows. Remove in 0.7.0."""
+    gap: LastingGap | None = None
 
     def describe_problem(self) -> str:
         """Return why the search may miss an alert; an empty text if it misses none."""
-        return (
-            self.problem
-            or bool(self.missed) * f"it waits for the records of {join_first([*self.missed], 10)}"
-        )
+        waiting = bool(self.missed) * f"it waits for the records of {join_first([*self.missed], 10)}"
+        return "; ".join(filter(None, (self.problem or waiting, self.gap.describe() if self.gap else "")))
 
     def forget_old_alerts(self, period_s: int) -> None:
         """Drop the alerts whose period no further count can overlap."""
@@ -122,6 +137,7 @@ class SearchWatch:
     def __init__(self, api: Api, link: ClusterLink, events: EventSink, is_master: Callable[[], bool]) -> None:
         self._api, self._link, self._events, self._is_master = api, link, events, is_master
         self._may_have_progress = self._has_unwritten_events = False
+        self._damage_reported_at = 0.0
 
     async def run(self, stop: Stop) -> None:
         """Check the searches that are due, until `stop` is set."""
@@ -148,7 +164,14 @@ class SearchWatch:
     async def check_due_searches(self) -> None:
         """Make the checks that are due. Without the cluster engine they wait, and catch up later."""
         api = self._api
-        users, _ = await api.thread_pool(partial(read_all_searches, api.home.root))
+        users, damaged = await api.thread_pool(partial(read_all_searches, api.home.root))
+        if damaged and self._is_master() and self._now() - self._damage_reported_at >= PROBLEM_REPEAT_S:
+            self._damage_reported_at = self._now()
+            details = {
+                "title": "of an unknown user",
+                "problem": f"{damaged} files in {FOLDER} cannot be read",
+            }
+            await self._submit(MANAGER_ID, f"{self._now()} damaged", details)
         watched = {
             user.make_search_id(search): (user, search)
             for user in users
@@ -160,9 +183,10 @@ class SearchWatch:
         try:
             bucket = await self._link.open_bucket(BUCKET)
             entries = {entry.key: entry for entry in await bucket.list_entries()}
-            for key in entries.keys() - watched.keys() if self._is_master() else ():
+            # The searches of a damaged file keep their progress, so that they catch up after its repair.
+            for key in entries.keys() - watched.keys() if self._is_master() and not damaged else ():
                 await bucket.delete(key)
-            self._may_have_progress = bool(watched)
+            self._may_have_progress = bool(watched or damaged)
             for key, (user, search) in watched.items():
                 with suppress(Conflict):  # another node came first
                     await self._check_if_due(bucket, key, entries.get(key), user, search)
@@ -223,24 +247,34 @@ class SearchWatch:
                 progress.missed[node] = replace(
                     progress.missed.get(node, Missed(until, until, now)), last=until
                 )
-        await self._report_problems(user, search, progress, problems, until, now)
-
-    async def _report_problems(
-        self,
-        user: UserSearches,
-        search: SavedSearch,
-        progress: Progress,
-        problems: list[str],
-        until: float,
-        now: float,
-    ) -> None:
-        assert search.alert is not None
-        problem, key = printable("; ".join(problems), 300), user.make_search_id(search)
+        problem = printable("; ".join(problems), 300)
         if problem and now - progress.reported_at >= (PROBLEM_REPEAT_S if progress.problem else 3600):
-            details = {"id": key, "title": search.alert.title, "owner": user.owner, "problem": problem}
-            await self._submit(MANAGER_ID, f"{key} {until} problem", details)
+            await self._report_problem(user, search, f"{until} problem", problem)
             progress.reported_at = now
         progress.problem = problem
+        if progress.gap and now - progress.gap.reported_at >= GAP_SHOWN_S:
+            progress.gap = None
+
+    async def _report_problem(
+        self, user: UserSearches, search: SavedSearch, identity: str, problem: str
+    ) -> None:
+        assert search.alert is not None
+        key = user.make_search_id(search)
+        details = {"id": key, "title": search.alert.title, "owner": user.owner, "problem": problem}
+        await self._submit(MANAGER_ID, f"{key} {identity}", details)
+
+    async def _note_lasting_gap(
+        self, user: UserSearches, search: SavedSearch, progress: Progress, until: float, reason: str
+    ) -> None:
+        """Note that the period which ends at `until` stays partial. Adjacent periods share one report a day."""
+        assert search.alert is not None
+        gap = LastingGap(until - search.alert.period_s, until, printable(reason, 300), self._now())
+        known = progress.gap or gap
+        if known is gap or gap.since > known.until or gap.reported_at - known.reported_at >= PROBLEM_REPEAT_S:
+            await self._report_problem(user, search, f"{until} gap", gap.describe())
+        else:
+            gap = replace(gap, reported_at=known.reported_at)
+        progress.gap = replace(gap, since=min(known.since, gap.since), until=max(known.until, until))
 
     async def _recount(self, user: UserSearches, search: SavedSearch, progress: Progress, node: str) -> None:
         """Count the oldest period again that lacked the records of `node`."""
@@ -248,16 +282,16 @@ class SearchWatch:
         missed, counted = progress.missed.pop(node), None
         with suppress(GarrisonError, TimeoutError):  # the next check reports a failure that lasts
             counted = await self._count_and_raise(user, search, progress, missed.first)
-        if counted is None or (node in counted.partial_nodes and missed.tries < MAX_RECOUNTS):
+        down = {item.name for item in self._api.cluster.list_offline_nodes()}
+        if counted is None or (counted.partial_nodes - down and missed.tries < MAX_RECOUNTS):
             progress.missed[node] = replace(
                 missed, due_at=self._now() + RECOUNT_DELAY_S, tries=missed.tries + 1
             )
             return
-        if counted.gaps:
-            problems = [f"it was partial: {counted.gaps[0]}"]
-            await self._report_problems(user, search, progress, problems, missed.first, self._now())
+        if lasting := [gap for gap in counted.gaps if gap.partition(":")[0] not in down]:
+            await self._note_lasting_gap(user, search, progress, missed.first, lasting[0])
         if missed.first < missed.last:
-            tries = missed.tries if node in counted.partial_nodes else 0
+            tries = missed.tries if counted.partial_nodes - down else 0
             first = min(missed.last, missed.first + _find_step_s(search.alert))
             progress.missed[node] = replace(missed, first=first, due_at=self._now(), tries=tries)
         elif (
@@ -267,7 +301,7 @@ class SearchWatch:
         ):
             progress.problem = ""
         # In a rolling restart, the next node is down by now.
-        for other in counted.partial_nodes & {item.name for item in self._api.cluster.list_offline_nodes()}:
+        for other in counted.partial_nodes & down:
             known = progress.missed.get(other, Missed(missed.first, missed.first))
             progress.missed[other] = Missed(
                 min(known.first, missed.first), max(known.last, missed.first), self._now()

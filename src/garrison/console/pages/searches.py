@@ -7,8 +7,7 @@ from garrison.console.ports import ApiFault
 from garrison.console.session import message
 from garrison.console.visit import FormFields, PageData, Visit, quote_path_segment
 from garrison.core.severity import SEVERITIES
-from garrison.web.answers.notifications import SEARCH_ALERTS, SearchAlert, SearchAlertState
-from garrison.web.answers.results import Listed
+from garrison.web.answers.notifications import SEARCH_ALERTS, SearchAlert, SearchAlertList
 from garrison.web.answers.searches import SEARCHES, SavedSearchList
 
 PERIODS_S = (60, 300, 900, 3600, 6 * 3600, 86_400)
@@ -60,7 +59,7 @@ async def show_alert(visit: Visit, refusal: ApiFault | None = None) -> Page:
     search = next((item for item in searches if item.id == search_id and item.is_own), None)
     if search is None:
         raise ApiFault(404, "there is no such search")
-    states = await visit.try_get_as(Listed[SearchAlertState], SEARCH_ALERTS)
+    states = await visit.try_get_as(SearchAlertList, SEARCH_ALERTS)
     alert = search.alert or SearchAlert(title=search.name, count=10, period_s=900, severity="high")
     values = {
         "search": search,
@@ -94,8 +93,10 @@ async def set_alert(visit: Visit) -> Page | Redirect:
 
 async def list_alerts(visit: Visit) -> Page:
     """Show the alerts of the user's searches, and to an administrator those of all users."""
-    states = await visit.get_as(Listed[SearchAlertState], SEARCH_ALERTS)
-    return Page("notifications/search_alerts.html", {"states": states.affected_items})
+    states = await visit.get_as(SearchAlertList, SEARCH_ALERTS)
+    return Page(
+        "notifications/search_alerts.html", {"states": states.affected_items, "damaged": states.damaged}
+    )
 
 
 async def end_alert(visit: Visit) -> Redirect:

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct
 
 from garrison.core.severity import Severity
+from garrison.web.answers.results import Listed
 
 NOTIFICATIONS, NOTIFICATION_SETTINGS = "/x/v1/notifications", "/x/v1/notification-settings"
 SEARCH_ALERTS = "/x/v1/search-alerts"
@@ -80,3 +81,9 @@ class SearchAlertState(Struct, frozen=True):
     owner: str = ""
     query: str = ""
     alert: SearchAlert | None = None
+
+
+class SearchAlertList(Listed[SearchAlertState], frozen=True):
+    """The searches with an alert. `damaged` counts the users whose searches can be neither read nor checked."""
+
+    damaged: int = 0
