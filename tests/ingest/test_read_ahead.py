@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import random
+import shutil
 import socket
 import struct
 from collections.abc import AsyncIterator, Callable
@@ -14,10 +16,13 @@ import pytest
 import uvloop
 
 from garrison.cluster.status.losses import RecentLosses
-from garrison.config.model import InternalOptions
+from garrison.config.home import Home
+from garrison.config.model import InternalOptions, WalMode
 from garrison.core.limits.budget import Budget
 from garrison.core.tasks import start_task
 from garrison.ingest.admission import REFUSAL_BACKLOG
+from garrison.ingest.read_ahead import CAUGHT_UP_S
+from garrison.ingest.wal import journal_folder
 from garrison.wire import control
 from garrison.wire.agent_frame import encode_frame
 from tests.ingest.lab import WEB, Node, running
@@ -31,10 +36,10 @@ LINES = [b"%d %b" % (n, random.Random(n).randbytes(600).hex().encode()) for n in
 """More than one read takes."""
 
 
-def make_node(folder: Path, **options: int) -> Node:
+def make_node(folder: Path, mode: int = WalMode.DISK, **options: int) -> Node:
     """Return a node that takes 128 events, and then none for two minutes."""
     internal = InternalOptions(garrison_admit_per_s=0, **options)
-    node = Node(folder, internal, journal_in(folder), Budget(1, 0, 1))
+    node = Node(folder, internal, journal_in(folder, mode), Budget(1, 0, 1))
     node.server.driver.admission.max_connections = 64  # so that 80 agents need further tables
     return node
 
@@ -199,5 +204,46 @@ def test_a_node_that_stops_on_a_hanging_disk_leaves_the_backlog_to_its_next_star
         async with flooded(node) as agent:
             await read_all_ahead(node, agent)
         assert node.count < len(LINES) == len(set(left(tmp_path))) and not list_losses(node)
+
+    uvloop.run(play())
+
+
+@pytest.mark.parametrize("is_writable", [False, True])
+def test_a_backlog_is_saved_on_the_disk_beside_a_log_in_memory_or_counts_as_unsaved(
+    tmp_path: Path, is_writable: bool
+) -> None:
+    async def play() -> None:
+        async with flooded(node := make_node(tmp_path, WalMode.MEMORY)) as agent:
+            await read_all_ahead(node, agent)
+            if not is_writable:
+                Home(tmp_path).queue.mkdir(exist_ok=True)
+                Home(tmp_path).event_journal.touch()
+            node.server.driver.intake.save_read_ahead()
+            assert (
+                bool(left(tmp_path)) == is_writable != node.server.driver.intake.read_ahead.has_unsaved_data
+            )
+
+    try:
+        uvloop.run(play())
+    finally:
+        shutil.rmtree(journal_folder(Home(tmp_path), WalMode.MEMORY), ignore_errors=True)
+
+
+def test_a_muted_connection_is_answered_again_after_it_has_caught_up(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def play() -> None:
+        async with flooded(node := make_node(tmp_path, garrison_read_ahead_mb=0)):
+            intake, peer = node.server.driver.intake, node.server.driver.connections.get_connection(WEB.id)
+            await tick_until(node, lambda: peer.is_muted)
+            began, ticks = node.clock.monotonic(), itertools.count()
+            with monkeypatch.context() as patch:  # a real clock advances during a read
+                patch.setattr(node.server.driver, "now", lambda: began + next(ticks) / 64)
+                intake.read_ahead.read_connection(peer)
+            intake.disable_rate_limits()
+            await until(lambda: node.count == len(LINES))
+            for delay_s in (CAUGHT_UP_S, CAUGHT_UP_S + 1):
+                intake.read_ahead.visit_connections([], began + delay_s, has_progress=True)
+            assert not peer.is_muted and peer not in intake.read_ahead
 
     uvloop.run(play())

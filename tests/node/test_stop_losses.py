@@ -22,6 +22,16 @@ def test_the_next_run_names_the_losses_of_a_stop_for_an_hour(tmp_path: Path) -> 
     assert losses.list_problems(SHOWN_FOR_S) == StopLosses(tmp_path / "lost", 0).list_problems(1) == []
 
 
+@pytest.mark.parametrize("is_saved", [False, True])
+def test_a_stop_clears_the_message_of_a_backlog_only_if_it_saved_it(tmp_path: Path, is_saved: bool) -> None:
+    losses = StopLosses(tmp_path / "lost", 0)
+    asyncio.run(losses.note_backlog(True))
+    losses.save({RESPONSES: 2}, has_backlog=not is_saved)
+    assert StopLosses(tmp_path / "lost", 0).list_problems(1) == [f"2 {RESPONSES}"] + [BACKLOG] * (
+        not is_saved
+    )
+
+
 @pytest.mark.long
 def test_a_node_that_is_killed_with_a_backlog_says_so_at_its_next_start(tmp_path: Path) -> None:
     limit = "<global><limits><eps><maximum>1</maximum><timeframe>1</timeframe></eps></limits></global>"

@@ -98,6 +98,8 @@ class ReadAhead:
         self._backlogs: OrderedDict[Peer, _Backlog] = OrderedDict()
         self._by_agent: dict[str, list[_Backlog]] = {}
         self.size_bytes = 0
+        self.has_unsaved_data = False
+        """True if the node stops, and its next start cannot replay the whole backlog."""
 
     def __contains__(self, peer: object) -> bool:
         return peer in self._backlogs
@@ -224,6 +226,7 @@ class ReadAhead:
                 if not journal.append(reads, self._host.unix_time(), is_sealed=True):
                     break
                 self.pop_chunk(peer)
+            self.has_unsaved_data |= bool(backlog.chunks) or peer.is_muted
 
     def remove_peer(self, peer: Peer) -> None:
         """Forget a closed connection, report its loss, and let the agent's next connection go on."""

@@ -193,8 +193,14 @@ class EventPath:
 
     async def note_backlog(self) -> None:
         """Let the next run know whether a kill now would lose data that was read ahead."""
-        if self.agents is not None:
-            await self.stop_losses.note_backlog(self.agents.driver.intake.read_ahead.size_bytes)
+        await self.stop_losses.note_backlog(self.has_unsaved_backlog())
+
+    def has_unsaved_backlog(self) -> bool:
+        """Return True if data that was read ahead is only in memory, or if the stop could not save it."""
+        if self.agents is None:
+            return False
+        read_ahead = self.agents.driver.intake.read_ahead
+        return bool(read_ahead.size_bytes) or read_ahead.has_unsaved_data
 
     def _report_crash_loss(self, events: int) -> None:
         self.kill_loss = CrashLossReport(max(0, events), self._context.clock.monotonic())

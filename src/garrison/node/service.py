@@ -103,7 +103,8 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
         return _report_fatal_error(error)
     node.events.analysis.save_recent_event_ids()
     node.events.stop_losses.save(
-        {RESPONSES: node.events.responding.unsent, HOST_STATES: node.events.hosts.count_unsent()}
+        {RESPONSES: node.events.responding.unsent, HOST_STATES: node.events.hosts.count_unsent()},
+        has_backlog=node.events.has_unsaved_backlog(),
     )
     node.events.counts.delete()
     node.events.wals.close()

@@ -20,7 +20,7 @@ RESPONSES = (
 HOST_STATES = (
     "messages about host states were lost at its last stop: the agents' next checks restore the rows"
 )
-BACKLOG = "it was killed while it held the backlog of slowed stock agents: those events remain only in the hosts' logs"
+BACKLOG = "its last run could not save the backlog of slowed stock agents: those events remain only in the hosts' logs"
 BACKLOG_CHECK_INTERVAL_S = 1.0
 
 
@@ -38,10 +38,10 @@ class StopLosses:
         """Return the losses for the status, for an hour after the start."""
         return self._texts if now < self._shown_until else []
 
-    async def note_backlog(self, size_bytes: int) -> None:
+    async def note_backlog(self, has_backlog: bool) -> None:
         """Keep a message for the next run while events wait in memory, because a kill leaves no time for it."""
-        if bool(size_bytes) != self._has_backlog:
-            await asyncio.to_thread(self._write_backlog, bool(size_bytes))
+        if has_backlog != self._has_backlog:
+            await asyncio.to_thread(self._write_backlog, has_backlog)
 
     def _write_backlog(self, has_backlog: bool) -> None:
         with suppress(StoreError, OSError):  # the next check tries again
@@ -51,10 +51,10 @@ class StopLosses:
                 self._path.unlink(missing_ok=True)
             self._has_backlog = has_backlog
 
-    def save(self, counts: Mapping[str, int]) -> None:
+    def save(self, counts: Mapping[str, int], *, has_backlog: bool = False) -> None:
         """Log the losses of this stop by their message, and keep them for the next run."""
-        self._write_backlog(False)
-        if texts := [f"{count} {text}" for text, count in counts.items() if count]:
+        self._write_backlog(has_backlog)  # on a full disk, the former message stays
+        if texts := [f"{count} {text}" for text, count in counts.items() if count] + [BACKLOG] * has_backlog:
             for text in texts:
                 log.warning("%s", text)
             with suppress(StoreError):  # the log has them
