@@ -40,6 +40,7 @@ from garrison.history.copies.union import add_missing_alerts
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.parts import find_history_parts_in_period
 from garrison.history.search.cluster_client import ClusterSearch, describe_down_node
+from garrison.history.search.coverage import Coverage
 from garrison.history.search.messages import (
     AlertFilter,
     FindAlerts,
@@ -199,7 +200,13 @@ class HistoryNode(SimNode):
             for node in self.known_nodes.list_absent()
         }
         live = [node.name for node in self.presence.list_live_nodes()]
-        search = ClusterSearch(self, live, missing, coverage=self.copies.plan_coverage())
+
+        async def read_coverage() -> Coverage:
+            return self.copies.plan_coverage()
+
+        search = ClusterSearch(
+            self, live, missing, coverage=await read_coverage(), read_coverage=read_coverage
+        )
         request = FindAlerts(filter=AlertFilter(since=0, until=MAX_MS / 1000), want=1000)
         replies = (await search.search_all_nodes(request, FoundAlerts)).values()
         return {int(hit.id) for reply in replies for hit in reply.hits}, search.list_errors()
@@ -227,7 +234,11 @@ class HistoryNode(SimNode):
                 found = _read_line(line)
                 numbers, damaged = numbers | found, damaged + (not found)
         hits = tuple(Hit(0, number, str(number), None) for number in sorted(numbers))
-        return encode_reply(FoundAlerts(matched=len(hits), hits=hits, damaged=damaged, faults=tuple(errors)))
+        return encode_reply(
+            FoundAlerts(
+                matched=len(hits), hits=hits, damaged=damaged, faults=tuple(errors), instance=self.instance
+            )
+        )
 
 
 def _read_line(line: bytes) -> set[int]:

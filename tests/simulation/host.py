@@ -104,7 +104,7 @@ class SimNode:
             self.link, clock, lambda nodes: None, self.home.identities
         )
         self.entropy = entropy = SeededEntropy(seed)
-        instance = f"{name}-{life}"
+        self.instance = instance = f"{name}-{life}"
         self.status_table = AgentStatusTable(self.link, name, clock)
         self.registry = node_classes.registry(
             self.link, self.home, clock, entropy, self.status_table.get,

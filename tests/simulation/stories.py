@@ -132,5 +132,5 @@ async def lose_alerts_by_a_snapshot(world: AftermathWorld) -> None:
     await write_and_copy()
     await go_back(world, ["w5"], meanwhile=write_and_copy)
     for _ in range(100):
-        await asyncio.sleep(0.1)  # first, because a search cannot know of a start that is not announced yet
         await world.search("m1")
+        await asyncio.sleep(0.1)

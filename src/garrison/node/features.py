@@ -125,7 +125,9 @@ class Features:
         self.history = HistoryKeeper(home.logs, config.history, clock, self.outputs.find_undelivered_files)
         self.history_copies = self._make_history_copies()
         self.history_backup = HistoryBackup(data.link, home.logs, config.history, clock)
-        self.alert_search = AlertSearch(data.link, home.logs, clock, self._list_nodes_to_search)
+        self.alert_search = AlertSearch(
+            data.link, home.logs, clock, self._list_nodes_to_search, context.instance
+        )
         self.jobs = NodeJobs(self._build_job_process_request, home.job_spools, clock)
         self.logtest = self._make_logtest_server()
         cluster_jobs = ClusterJobs(

@@ -17,7 +17,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import CoordinationError, Refused
 from garrison.core.times import format_iso_time
 from garrison.history.search import merge
-from garrison.history.search.coverage import NO_COPIES, TEMPORARY_REASONS, CopySource, Coverage
+from garrison.history.search.coverage import JUST_STARTED, NO_COPIES, TEMPORARY_REASONS, CopySource, Coverage
 from garrison.history.search.hints import (
     build_field_existence_search,
     build_free_text_hints,
@@ -107,7 +107,8 @@ class ClusterSearch:
     """Searches the alert or event history of all cluster nodes, or only of `node` if it is set.
 
     `live` lists the running nodes. `missing` maps each node that is down to an error message.
-    `read_coverage` returns the present coverage, because a node may return from a snapshot while a search waits for it.
+    `read_coverage` returns the present coverage, because a node may start while a search waits, and the replies of
+    release 0.5.0 do not show that.
 
     After a search, `outcomes` holds each node's match count and errors.
     """
@@ -159,6 +160,11 @@ class ClusterSearch:
             raise CoordinationError("a reply to another search request")
         return reply
 
+    def is_from_unknown_run(self, node: str, reply: SearchResult) -> bool:
+        """Return True if the coverage describes another run than that of the reply, which may be from a snapshot."""
+        holder, _ = self._read_copies.get(node, (node, ""))
+        return reply.instance not in ("", self._coverage.runs.get(holder, reply.instance))
+
     async def search_all_nodes(
         self, request: SearchRequest, reply_type: type[Counted], period: AlertFilter | None = None
     ) -> dict[str, Counted]:
@@ -208,6 +214,7 @@ class ClusterSearch:
             raise next(iter(failures.values()))
         faults = {node: [message] for node, message in errors.items()}
         reasons = self._coverage.list_missing(period.kind, period.since, period.until, failures)
+        reasons += [(node, JUST_STARTED) for node in replies if self.is_from_unknown_run(node, replies[node])]
         if self._read_coverage is not None:
             reasons += (await self._read_coverage()).list_started_nodes(self._coverage)
         for node, reason in dict.fromkeys(reasons):

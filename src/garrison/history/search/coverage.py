@@ -13,10 +13,10 @@ from garrison.history.segments import Kind
 
 MAX_CLOCK_OFFSET_S = 30.0
 """A node whose entry is this far from the present has another time. An entry itself is up to ten seconds old."""
-_JUST_STARTED = "it has just started, and may lack records of its copy: try again in some seconds"
+JUST_STARTED = "it has just started, and may lack records of its copy: try again in some seconds"
 _UNSEEN = "the asked node does not see the cluster yet, and may miss a restart: try again in some seconds"
 _NO_NODE_LIST = "it does not know the other nodes until it reaches the cluster engine"
-TEMPORARY_REASONS = (_JUST_STARTED, _UNSEEN)
+TEMPORARY_REASONS = (JUST_STARTED, _UNSEEN)
 
 
 class Gap(Struct, frozen=True):
@@ -87,7 +87,7 @@ class Coverage(Struct, frozen=True):
 
     def list_started_nodes(self, earlier: Coverage) -> list[tuple[str, str]]:
         """Return each node that has started since `earlier`, with the reason why it may lack records."""
-        return [(node, _JUST_STARTED) for node, run in self.runs.items() if earlier.runs.get(node) != run]
+        return [(node, JUST_STARTED) for node, run in self.runs.items() if earlier.runs.get(node) != run]
 
     def list_unsettled_nodes(self) -> set[str]:
         """Return the running nodes that may still regain records."""
@@ -114,7 +114,7 @@ class Coverage(Struct, frozen=True):
                 if reaches_present and (self.at + offset_s > until or (offset_s < 0 < since))
             ),
             *((node, "it has not refilled its history yet: try again later") for node in self.refilling),
-            *((node, _JUST_STARTED) for node in self.unchecked),
+            *((node, JUST_STARTED) for node in self.unchecked),
             *((node, _NO_NODE_LIST) for node in self.without_node_list),
             *((node, _UNSEEN) for node in self.unseen if node not in failed),
             *(

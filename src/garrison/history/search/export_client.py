@@ -17,6 +17,7 @@ from garrison.core.errors import CoordinationError, Refused, StoreError
 from garrison.core.process import BACKGROUND_NICENESS, spawn
 from garrison.history.folder_store import EXPORT_PREFIX, ensure_history_root
 from garrison.history.search.cluster_client import ClusterSearch
+from garrison.history.search.coverage import JUST_STARTED
 from garrison.history.search.messages import (
     AlertFilter,
     ExportChunk,
@@ -106,6 +107,9 @@ async def _fetch_json_line_blocks(
                 node, ExportRecords(filter=request_filter, token=chunk.token), ExportChunk
             )
             buffered += chunk.data
+            if search.is_from_unknown_run(node, chunk) and not search.outcomes[node].fault:
+                search.outcomes[node] = NodeOutcome(fault=JUST_STARTED, is_temporary=True)
+                raise_if_incomplete()
             if chunk.faults:
                 search.outcomes[node] = NodeOutcome(fault=f"a file cannot be read: {chunk.faults[0]}")
                 raise_if_incomplete()

@@ -163,7 +163,7 @@ class Hit(SearchMessage, frozen=True, array_like=True):
         return self.at_ms, self.place
 
 
-class SearchResult(SearchMessage, frozen=True, kw_only=True):
+class SearchResult(SearchMessage, frozen=True, kw_only=True, omit_defaults=True):
     """Base class with the fields that all search results share.
 
     The search covered all alerts since the time `reached`. That is later than the filter's `since` if a time or memory
@@ -178,6 +178,8 @@ class SearchResult(SearchMessage, frozen=True, kw_only=True):
     """Number of lines in the searched history that could not be parsed as alerts."""
     faults: tuple[Text, ...] = ()
     """Files that could not be read completely, with the reason."""
+    instance: str = ""
+    """The run of the node that has answered. The receiver sets it, because release 0.5.0 refuses this field."""
 
 
 class FoundAlerts(SearchResult, frozen=True, kw_only=True, tag="found"):

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Annotated
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
@@ -50,6 +51,8 @@ class EncodedReply(Struct, frozen=True):
     reply: bytes
     sha256: Sha256 = ""
     size_bytes: Count = 0
+    instance: Annotated[str, max_length_constraint(128)] = ""
+    """The run of the node that has searched; empty from release 0.5.0."""
 
 
 class SearchedNodes(Struct, frozen=True):
@@ -102,7 +105,7 @@ def build_search_node_request(node: str, request: SearchRequest) -> SearchNode:
 def decode_search_result(response: EncodedReply) -> SearchResult:
     """Decode the search result in an RPC response. Raises `Refused` with the reason if the search failed."""
     try:
-        return decode_reply(response.reply, SearchResult)
+        return replace(decode_reply(response.reply, SearchResult), instance=response.instance)
     except PeerError as error:
         raise Refused(error.reason) from error
 
@@ -114,10 +117,15 @@ class AlertSearch:
     """
 
     def __init__(
-        self, link: ClusterLink, logs: Path, clock: Clock, list_nodes: Callable[[], SearchedNodes]
+        self,
+        link: ClusterLink,
+        logs: Path,
+        clock: Clock,
+        list_nodes: Callable[[], SearchedNodes],
+        instance: str,
     ) -> None:
         self.logs = logs
-        self._link = link
+        self._link, self._instance = link, instance
         self._nodes = list_nodes
         self._searches = SearchService(logs)
         self._replies = TransferStore(
@@ -144,8 +152,8 @@ class AlertSearch:
     async def _search_local_history(self, request: SearchHistory) -> EncodedReply:
         reply = await self._searches.run_encoded_request(request.request)
         if len(reply) <= request.inline_bytes:
-            return EncodedReply(reply)
-        return EncodedReply(b"", self._replies.add_download(reply), len(reply))
+            return EncodedReply(reply, instance=self._instance)
+        return EncodedReply(b"", self._replies.add_download(reply), len(reply), self._instance)
 
     @handler
     async def _read_reply_chunk(self, request: ReadSearchReply) -> bytes:
@@ -158,9 +166,9 @@ class AlertSearch:
             return await self._search_local_history(SearchHistory(request.request))
         inline_bytes = link.transfers.window_bytes(node) if request.is_export else MAX_REPLY_BYTES
         response = await call_node(link, node, SearchHistory(request.request, inline_bytes))
-        return (
-            EncodedReply(await self._download_stored_reply(node, response)) if response.sha256 else response
-        )
+        if not response.sha256:
+            return response
+        return EncodedReply(await self._download_stored_reply(node, response), instance=response.instance)
 
     async def _download_stored_reply(self, node: str, stored_reply: EncodedReply) -> bytes:
         """Download a large search reply that `node` has stored.
