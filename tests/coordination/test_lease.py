@@ -182,3 +182,39 @@ def test_a_master_reacquires_its_lease_immediately_if_it_expired_due_to_lost_ren
 
     monkeypatch.setattr(MemoryBucket, "update", lossy_update)
     asyncio.run(scene())
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_a_term_whose_write_fails_at_a_handover_is_listed_once_and_in_order(
+    monkeypatch: pytest.MonkeyPatch, is_stored: bool
+) -> None:
+    create, is_repaired = MemoryBucket.create, asyncio.Event()
+
+    async def failing_create(self: MemoryBucket, key: str, value: bytes) -> int:
+        if is_repaired.is_set() or b'"free"' not in value:
+            return await create(self, key, value)
+        if is_stored:
+            await create(self, key, value)
+        raise ClusterUnavailable("no response")
+
+    async def scene() -> None:
+        async def are_listed(*nodes: str) -> bool:
+            await clock.advance(0.1)
+            return tuple(term.node for term in await read_master_term_history(hub.link("m3"))) == nodes
+
+        hub, clock, stop = Hub(), FakeClock(), Stop()
+        one, two = (Lease(hub.link(name), clock, name, is_candidate=True) for name in ("m1", "m2"))
+        running = [start_task(one.run(stop), name="one")]
+        await until(one.is_held)
+        running.append(start_task(two.run(stop), name="two"))
+        await clock.advance(2)
+        await one.hand_over_to("m2")
+        await until(lambda: are_listed("m2", *["m1"] * is_stored))
+        is_repaired.set()
+        await until(lambda: are_listed("m2", "m1"))
+        stop.set()
+        await clock.advance(5)
+        await asyncio.gather(*running)
+
+    monkeypatch.setattr(MemoryBucket, "create", failing_create)
+    asyncio.run(scene())

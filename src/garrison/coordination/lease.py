@@ -220,10 +220,12 @@ class Lease:
     async def _record_term(self) -> None:
         try:
             async with asyncio.timeout(ATTEMPT_TIMEOUT_S), self._journal_lock:
-                if self._owns and self._unrecorded_term is not None:
-                    since, reason, former = self._unrecorded_term
-                    await record_master_term(self._link, self._link.node_name, since, reason, former)
-                    self._unrecorded_term = None
+                # A term may have ended before its write, and the next one may begin during it.
+                term = self._unrecorded_term
+                if term and (self._owns or self._clock.monotonic() < self._stepping_down_until):
+                    await record_master_term(self._link, self._link.node_name, *term)
+                    if self._unrecorded_term is term:
+                        self._unrecorded_term = None
         except (CoordinationError, TimeoutError) as error:
             log.debug("the journal of terms is written later: %s", error)
 

@@ -5,7 +5,7 @@ bucket `terms`, key: the term's number, six digits, value {"node", "since", "how
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from garrison.coordination.link import ClusterLink
@@ -37,21 +37,23 @@ class MasterTerm:
 
 async def record_master_term(
     link: ClusterLink, node: str, since: float, reason: How, former_master: str
-) -> MasterTerm:
-    """Store a new master term under the next number, and delete the oldest terms beyond MAX_STORED_TERMS."""
+) -> None:
+    """Store a master term under the next number, once, and delete the oldest terms beyond MAX_STORED_TERMS."""
     bucket = await link.open_bucket(BUCKET)
-    term_numbers = [int(entry.key) for entry in await bucket.list_entries() if entry.key.isdigit()]
+    entries = await bucket.list_entries()
+    value = encode_term(MasterTerm(number=0, node=node, since=since, how=reason, former=former_master))
+    if any(entry.value == value for entry in entries):  # the response to an earlier try was lost
+        return
+    term_numbers = [int(entry.key) for entry in entries if entry.key.isdigit()]
     number = max(term_numbers, default=0) + 1
     while True:
-        term = MasterTerm(number=number, node=node, since=since, how=reason, former=former_master)
         try:
-            await bucket.create(f"{number:06d}", encode_term(term))
+            await bucket.create(f"{number:06d}", value)
             break
         except KeyTaken:
             number += 1
     for old in sorted(term_numbers)[: max(0, len(term_numbers) + 1 - MAX_STORED_TERMS)]:
         await bucket.delete(f"{old:06d}")
-    return term
 
 
 async def read_master_term_history(link: ClusterLink) -> list[MasterTerm]:
@@ -63,7 +65,17 @@ async def read_master_term_history(link: ClusterLink) -> list[MasterTerm]:
             terms.append(decode_term(entry.key, entry.value))
         except PeerError:
             continue  # written by a newer version
-    return sorted(terms, key=lambda term: -term.number)
+    terms.sort(key=lambda term: -term.number)
+    # A short term may be stored after its successor. The times alone prove nothing, because clocks differ.
+    for index in range(len(terms) - 1):
+        late, successor = terms[index : index + 2]
+        before = [term.node for term in terms[index + 2 : index + 3]]
+        if successor.former == late.node and late.node not in before and late.since < successor.since:
+            terms[index : index + 2] = (
+                replace(successor, number=late.number),
+                replace(late, number=successor.number),
+            )
+    return terms
 
 
 def encode_term(term: MasterTerm) -> bytes:
