@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
@@ -20,6 +21,8 @@ from garrison.history.source_logs import SourceLogFile, list_log_paths, read_log
 SLACK_MS = 300_000
 """Allowance for the delay between an event and its line in a log file."""
 LONGEST_DAY_MS = 25 * 3_600_000
+LATE_FILES, MAX_LATE_BLOCKS = 2, 64
+"""So many of the newest alert files, and of their unsealed blocks, are read for alerts that bear an earlier time."""
 MAX_SEGMENTS_PER_PART = 16
 """Maximum number of segments that one SQL statement reads."""
 
@@ -81,7 +84,14 @@ def find_history_parts_in_period(
         for segment in select_active_segments(segments)
         if overlaps_period(segment.first_ms, segment.last_ms)
     ]
-    for day_ms, path in list_log_paths(folder.source_root, folder.kind):
+    paths = list_log_paths(folder.source_root, folder.kind)
+    newest = paths[-LATE_FILES:] if folder.kind == "alerts" else []
+    for day_ms, path in paths:
+        if (day_ms, path) in newest and day_ms + LONGEST_DAY_MS >= until_ms:
+            with suppress(StoreError):  # a search of the file's own day names the fault
+                log = read_log_file_metadata(path)
+                later = list(_find_unsealed_parts(log, segments_by_source.get(log.source, []), day_ms))
+                parts += _select_backdated_parts(log, later[-MAX_LATE_BLOCKS:], since_ms, until_ms, day_ms)
         if overlaps_period(day_ms, day_ms + LONGEST_DAY_MS, SLACK_MS):
             try:
                 log = read_log_file_metadata(path)
@@ -99,6 +109,19 @@ def find_history_parts_in_period(
         and overlaps_period(lost_segment.first_ms, lost_segment.last_ms)
     ]
     return sorted(parts, key=lambda part: (part.first_ms, part.begin)), errors
+
+
+def _select_backdated_parts(
+    log: SourceLogFile, blocks: list[HistoryPart], since_ms: int, until_ms: int, day_ms: int
+) -> Iterator[HistoryPart]:
+    """Yield the blocks that were written after the period, but have the alert of a look back within it."""
+    for block in () if log.is_compressed else blocks:
+        if max(block.first_ms, day_ms) - SLACK_MS >= until_ms and (
+            times := [
+                at for at in log.list_look_back_times(block.begin, block.end) if since_ms <= at < until_ms
+            ]
+        ):
+            yield block._replace(first_ms=min(times), last_ms=max(times))
 
 
 def _find_unsealed_parts(log: SourceLogFile, segments: list[Segment], day_ms: int) -> Iterator[HistoryPart]:

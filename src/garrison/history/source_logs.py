@@ -40,6 +40,7 @@ HEAD_BYTES = 4096
 Changing this value changes the ids, so the files would be converted to Parquet a second time.
 """
 
+_LOOK_BACK = b',"look_back":{"value":'
 _EMPTY = hashlib.sha256().hexdigest()[:16]
 _TIME = re.compile(rb'(?:#2 |\{"t":)(\d{1,13})[ ,]|\{"timestamp":"([0-9T:.+\-]{23,32})"')
 
@@ -124,6 +125,12 @@ class SourceLogFile:
             file.seek(_find_last_line_end(file, end - 1))
             return [*time_marks, (end, _read_time_of_writing(file))]
 
+    def list_look_back_times(self, begin: int, end: int) -> list[int]:
+        """Return the times of the look backs' alerts in a byte range. They may lie long before their writing."""
+        blocks = (block for block in self.read_blocks(begin, end) if _LOOK_BACK in block)
+        lines = (line for block in blocks for line in block.split(b"\n") if _LOOK_BACK in line)
+        return list(filter(None, map(parse_line_time_ms, lines)))
+
     def fsync(self) -> None:
         """Flush the log file to disk.
 
@@ -149,7 +156,7 @@ def _open_log_file(path: Path) -> Iterator[io.BufferedIOBase]:
 def _read_time_of_writing(file: io.BufferedIOBase) -> int | None:
     """Return the time of the next line; None for the alert of a look back, which may bear an earlier one."""
     line = file.readline(MAX_LINE_BYTES)
-    return None if b',"look_back":{"value":' in line else parse_line_time_ms(line[:HEAD_BYTES])
+    return None if _LOOK_BACK in line else parse_line_time_ms(line[:HEAD_BYTES])
 
 
 def _find_last_line_end(file: io.BufferedIOBase, size: int) -> int:
