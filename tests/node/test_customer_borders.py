@@ -106,6 +106,18 @@ def test_the_work_on_an_incident_stays_with_its_customer_and_the_provider(provid
     assert [hit.get("tags") for hit in log_in(nodes, "m1", other, "10.0.0.13")] == [[]]
     provider.run("indicators remove-value 10.0.1.0/24 --customer East.1")
     assert log_in(nodes, "m1", own, "10.0.1.14") == []
+    with provider.site.open_console("wazuh") as console:
+        page = console.get("/find?q=10.0.0.15").text
+        assert re.search(r'<select name="customer" required>.*>East\.1<', page)
+        proof = re.findall(r'name="proof" value="(.+?)"', page)[0]
+        console.post(
+            "/indicators/values", data={"proof": proof, "value": "10.0.0.0/27", "customer": "East.1"}
+        )
+    assert log_in(nodes, "m1", own, "10.0.0.15")
+    with provider.site.open_console("west") as console:
+        page = console.get("/find?q=10.0.0.15").text
+    assert "No alert or event" in page and not re.search(f"East|{own.name}|manual|/indicators/values", page)
+    assert log_in(nodes, "m1", other, "10.0.0.16") == []
 
     assert "west may not work" in provider.run(f"incidents assign {number} --to west", 1)
     assert {"East.1", "west"} & {*list_items(admin, f"{INCIDENTS}/owners", incident=number)} == {"East.1"}

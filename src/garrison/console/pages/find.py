@@ -20,6 +20,7 @@ from garrison.console.entities import MAX_ENTITY_CHARS, Entity, list_readings
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.pages.alerts import BARS_BY_PERIOD, PLAIN_COLUMNS, describe_top_rule, fetch_evidence
 from garrison.console.pages.hosts.kinds import KINDS
+from garrison.console.pages.indicators import fetch_customers
 from garrison.console.ports import ApiFault
 from garrison.console.visit import FormFields, PageData, Visit, encode_query
 from garrison.core.tasks import run_concurrently
@@ -147,6 +148,7 @@ async def find_entity(visit: Visit) -> Page:
             "subject": subject,
             "hunted": _choose_hunted_value(subject),
             "lookup": lookup,
+            "customers": await fetch_customers(visit) if lookup else [],
             "mentions": mentions,
             "kinds": KINDS,
             "columns": PLAIN_COLUMNS,

@@ -10,6 +10,7 @@ from garrison.console.page import Page, PageRoute, Redirect, page_route, safe_lo
 from garrison.console.ports import ApiFault
 from garrison.console.session import error_message, message
 from garrison.console.visit import FormFields, Visit, quote_path_segment
+from garrison.web.answers.customers import GROUP_SETTINGS, ListedSettings
 from garrison.web.answers.indicators import INDICATORS, FeedStatus, Preset, SingleValue
 from garrison.web.answers.places import DATABASES, ListedDatabase
 from garrison.web.answers.results import Listed
@@ -117,11 +118,23 @@ def _get_feed_path(visit: Visit) -> str:
     return f"{INDICATORS}/feeds/{quote_path_segment(visit.parts['name'])}"
 
 
+async def fetch_customers(visit: Visit) -> list[str]:
+    """Return the customers for which the user can list a value; none without the right to read groups."""
+    listed = await visit.try_get_as(Listed[ListedSettings], GROUP_SETTINGS)
+    return [item.group for item in listed.value.affected_items if item.is_customer] if listed.value else []
+
+
 async def list_values(visit: Visit) -> Page:
     """Show one page of the single values, newest first."""
     items = (await visit.get_as(Listed[SingleValue], f"{INDICATORS}/values")).affected_items
     offset = visit.query.get_int("offset", 0, len(items))
-    page = {"query": visit.query, "offset": offset, "limit": ROWS, "total": len(items)}
+    page = {
+        "query": visit.query,
+        "offset": offset,
+        "limit": ROWS,
+        "total": len(items),
+        "customers": await fetch_customers(visit),
+    }
     return Page("indicators/values.html", {"items": items[offset : offset + ROWS], **page})
 
 
@@ -132,6 +145,7 @@ async def add_values(visit: Visit) -> Redirect:
     if not 0 < len(values) <= MAX_VALUES_AT_ONCE:
         raise ApiFault(400, f"select 1 to {MAX_VALUES_AT_ONCE} values")
     shared = {name: form[name] for name in ("note", "expires") if form[name]}
+    shared |= {"customer": form["customer"]} if form["customer"] not in ("", "*") else {}
     refusals: list[str] = []
     for value in values:
         body = {"value": value, "incident": form.get_int("incident", 0, 10**9), **shared}
