@@ -50,6 +50,7 @@ NEW_FILE = (
 OWN_HOST = """<ossec_config>
   <logging><log_format>plain,json</log_format></logging>
   <localfile><log_format>syslog</log_format><location>{folder}/app.log</location></localfile>
+  <localfile><log_format>audit</log_format><location>{folder}/audit.log</location></localfile>
   <syscheck><directories realtime="yes">{folder}/watched</directories></syscheck>
   <wodle name="command"><tag>mark</tag><command>echo own mark of a command</command><interval>1d</interval></wodle>
   <wodle name="command"><tag>hang</tag><command>sleep 500</command><timeout>1</timeout><interval>1d</interval></wodle>
@@ -110,6 +111,7 @@ def test_each_node_watches_its_own_host_also_after_a_kill(tmp_path: Path) -> Non
             (folder / "watched").mkdir(parents=True)
             (folder / "watched" / name).touch()
             (folder / "app.log").touch()
+            (folder / "audit.log").touch()
             with (node.home / "etc/ossec.conf").open("a") as file:
                 file.write(OWN_HOST.format(folder=folder))
         nodes.start()
@@ -132,7 +134,10 @@ def test_each_node_watches_its_own_host_also_after_a_kill(tmp_path: Path) -> Non
         nodes["w1"].kill()
         (tmp_path / "w1-host/app.log").write_text("own mark of a file\n")
         (tmp_path / "w1-host/watched/new").touch()
+        record = f'type=EXECVE msg=audit(1795600000.123:45): a1="{"a" * 7000}"\n'
+        (tmp_path / "w1-host/audit.log").write_text(record * 10)
         nodes.start("w1")
+        nodes.wait(lambda: "audit.log" in str(read_alerts(nodes, "w1", 201510)), what="the split audit event")
         (alert,) = nodes.wait(
             lambda: [row for row in read_alerts(nodes, "w1", 100041) if row["location"].endswith("app.log")]
         )
