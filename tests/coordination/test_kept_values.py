@@ -13,9 +13,9 @@ from garrison.coordination.kept_values import KeptValues, Merge
 from garrison.coordination.link import Bucket
 from garrison.coordination.timeline import mark_start
 from garrison.core.clock import SystemClock
-from garrison.core.rpc import encode
+from garrison.core.rpc import decode, encode
 from garrison.core.tasks import Stop, start_task
-from garrison.notifications.settings import SETTINGS_KEY, Notification, Settings, merge_entries
+from garrison.notifications.settings import SETTINGS_KEY, Notification, Settings, merge_entries, note_outdated
 from tests.support.memory_coordination import Hub
 from tests.support.played import played
 from tests.support.wait import until
@@ -133,3 +133,12 @@ async def test_an_edit_before_the_recovery_brings_no_removed_destination_back(tm
         await bucket.put(SETTINGS_KEY, listing(removed="a", changed="b", added="d"))
         await kept.settle_loss(is_accepted=False)
     assert await read_values(bucket) == {SETTINGS_KEY: listing(changed="c", added="d")}
+
+
+def test_a_merge_without_the_settings_at_the_fork_keeps_removals_and_changes() -> None:
+    old, new = (Notification(kind="webhook", address=url) for url in "ab")
+    base = Settings(destinations={"removed": old, "changed": old, "later": old})
+    lost = note_outdated(base, Settings(destinations={"changed": new, "later": old}))
+    present = note_outdated(base, Settings(destinations={"removed": old, "changed": old, "added": new}))
+    merged = decode(merge_entries(SETTINGS_KEY, encode(lost), encode(present)), Settings)
+    assert merged.destinations == {"changed": new, "added": new}

@@ -30,6 +30,7 @@ from garrison.notifications.settings import (
     UNKNOWN,
     Settings,
     list_outputs,
+    note_outdated,
     with_destination,
     with_site,
 )
@@ -102,7 +103,7 @@ class NotificationService:
                 self._seen_revision >= 0 and settings.destinations.keys() - self._settings.destinations.keys()
             )
             if change is not None:
-                settings, revision = change(settings), entry.revision if entry else 0
+                settings, revision = note_outdated(settings, change(settings)), entry.revision if entry else 0
                 await bucket.write([BucketWrite(key=SETTINGS_KEY, value=encode(settings), revision=revision)])
             self._settings = settings
             await self._outputs.apply_notifications(list_outputs(settings))

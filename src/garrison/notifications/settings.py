@@ -7,6 +7,7 @@ Restricted nodes cannot read this bucket. No error names an address or a key.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from typing import Annotated
 from urllib.parse import urlsplit
@@ -100,6 +101,8 @@ class Settings(Struct, frozen=True):
 
     site: Site = Site()
     destinations: dict[Name, Notification] = {}
+    outdated: tuple[str, ...] = ()
+    """Digests of the latest destinations that were removed or changed, so that no merge brings them back."""
 
 
 def _require(is_right: object, reason: str) -> None:
@@ -181,6 +184,19 @@ def with_destination(settings: Settings, name: str, item: Notification, customer
     return replace(settings, destinations={**settings.destinations, name: item})
 
 
+def note_outdated(before: Settings, after: Settings) -> Settings:
+    """Return `after` with the digests of the destinations that only `before` has."""
+    former, present = ([_digest(*pair) for pair in one.destinations.items()] for one in (before, after))
+    outdated = [
+        key for key in dict.fromkeys((*before.outdated, *after.outdated, *former)) if key not in present
+    ]
+    return replace(after, outdated=tuple(outdated[-MAX_DESTINATIONS:]))
+
+
+def _digest(name: str, item: Notification) -> str:
+    return hashlib.sha256(encode((name, item))).hexdigest()[:16]
+
+
 def merge_entries(key: str, older: bytes, newer: bytes, base: bytes | None = None) -> bytes:
     """Return the older entry of the bucket, with the changes from `base` to the newer one. Raises `PeerError`."""
     if key != SETTINGS_KEY:
@@ -190,13 +206,18 @@ def merge_entries(key: str, older: bytes, newer: bytes, base: bytes | None = Non
     has_new_server = other.site.smtp_server and replace(other.site, console_url=old_url) != common.site
     url = new_url if new_url != old_url else one.site.console_url
     removed = common.destinations.keys() - other.destinations.keys()
-    kept = {name: item for name, item in one.destinations.items() if name not in removed}
-    changed = {
-        name: item for name, item in other.destinations.items() if item != common.destinations.get(name)
+    kept = {
+        name: item
+        for name, item in one.destinations.items()
+        if name not in removed and (name in other.destinations or _digest(name, item) not in other.outdated)
     }
-    return encode(
-        Settings(replace(other.site if has_new_server else one.site, console_url=url), kept | changed)
-    )
+    changed = {
+        name: item
+        for name, item in other.destinations.items()
+        if item != common.destinations.get(name) and (base or _digest(name, item) not in one.outdated)
+    }
+    site = replace(other.site if has_new_server else one.site, console_url=url)
+    return encode(note_outdated(one, Settings(site, kept | changed, other.outdated)))
 
 
 def list_outputs(settings: Settings) -> list[OutputConfig]:

@@ -36,6 +36,9 @@ KEEP_FAILED_S = 86_400
 KEEP_ENDED_S = 60
 """An ended block stays hidden for this long, because a report about a new order may follow."""
 
+MAX_ENDED = 100
+"""Early ends that a part remembers. A merge with an older part may list an earlier one again."""
+
 Time = Annotated[float, Meta(ge=0, le=1 << 34)]
 
 
@@ -90,6 +93,8 @@ class Part(Struct, frozen=True):
 
     blocks: dict[str, Block] = {}
     dropped: dict[str, Dropped] = {}
+    ended: dict[str, Time] = {}
+    """The `ordered_at` of the latest blocks that ended before their time, by id."""
 
 
 class Changed(NamedTuple):
@@ -118,10 +123,13 @@ def change_part(
     for order in orders:
         block_id = derive_block_id(order.host, order.target)
         blocks[block_id] = _apply_order(blocks.get(block_id), order)
-    unmatched = []
+    unmatched, ended = [], dict(part.ended)
     for said in reports:
         if block := blocks.get(block_id := derive_block_id(said.host, said.report.target)):
             blocks[block_id] = _apply_report(block, said)
+            ended.pop(block_id, None)
+            if said.report.state == "ended":
+                ended[block_id] = block.ordered_at
         elif said.report.state != "ended":
             unmatched.append(said)
     excess = [blocks.pop(block_id) for block_id in _choose_excess(blocks)]
@@ -132,18 +140,24 @@ def change_part(
         name = host if host in dropped or len(dropped) < MAX_NAMED_HOSTS else ANY_HOST
         before = dropped.get(name, Dropped(0, 0))
         dropped[name] = Dropped(before.count + loss.count, max(before.until, loss.until))
-    return Changed(Part(blocks, dropped), unmatched, excess)
+    return Changed(Part(blocks, dropped, dict([*ended.items()][-MAX_ENDED:])), unmatched, excess)
 
 
 def merge_encoded_parts(older: bytes, newer: bytes) -> bytes:
-    """Return a part with the blocks of both. Raises `PeerError`."""
+    """Return a part with the blocks of both, except those that one of them has ended. Raises `PeerError`."""
     one, other = decode(older, Part), decode(newer, Part)
-    blocks = dict(other.blocks)
-    for block_id, block in one.blocks.items():
+    blocks = _drop_ended(other, one)
+    for block_id, block in _drop_ended(one, other).items():
         later = blocks.setdefault(block_id, block)
         if later.state == "failed" or (later.state == "unconfirmed" and later is not block):
             blocks[block_id] = _apply_order(block, later)
-    return encode(change_part(Part(blocks, one.dropped | other.dropped), (), (), 0).part)
+    return encode(
+        change_part(Part(blocks, one.dropped | other.dropped, one.ended | other.ended), (), (), 0).part
+    )
+
+
+def _drop_ended(part: Part, other: Part) -> dict[str, Block]:
+    return {key: block for key, block in part.blocks.items() if block.ordered_at > other.ended.get(key, -1)}
 
 
 def _apply_order(block: Block | None, order: Block) -> Block:
