@@ -396,8 +396,13 @@ class SimBucket:
         self._link = link
         self._name = name
         self._table = link.hub.table(name, ttl_s)
-        # No simulated node keeps a copy of the drain marks.
-        self._needs_marks = is_marked and name in timeline.BUCKETS - {"drains"}
+        # No simulated node keeps a copy of these buckets.
+        self._needs_marks = is_marked and name in timeline.BUCKETS - {
+            "drains",
+            "journal",
+            "histories",
+            "versions",
+        }
         self._marked_process, self._marking = "", asyncio.Lock()
 
     async def _mark_process(self) -> None:

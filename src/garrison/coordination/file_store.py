@@ -17,7 +17,7 @@ from garrison.coordination.object_client import CHUNK_BYTES, ObjectReader, Objec
 from garrison.coordination.session import EngineSession
 from garrison.coordination.stream_writer import store_messages
 from garrison.coordination.transfer import ENGINE, Transfer
-from garrison.core.errors import CoordinationError
+from garrison.core.errors import ContentMissing, CoordinationError
 from garrison.core.rpc import encode
 
 _EMPTY_DIGEST = hashlib.sha256().hexdigest()
@@ -104,7 +104,7 @@ class EngineFiles:
         with transfers.recording_failures(digest):
             description = await self._get_object_info(await self.ensure_stream(), digest)
             if description is None:
-                raise CoordinationError(f"no file with digest {digest}")
+                raise ContentMissing(f"no file with digest {digest}")
             size = description.size or 0
             chunk_bytes = description.options.max_chunk_size if description.options else 0
             if not chunk_bytes or chunk_bytes < 0 or not str(description.nuid).isalnum():

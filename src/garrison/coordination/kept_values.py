@@ -138,7 +138,9 @@ class KeptValues(Mirror[BucketEntry]):
             marks = await read_marks(bucket, copy.marks, copy.position, is_same_table=False)
             if (shared := find_last_shared_revision(marks, copy.marks, copy.position)) is None:
                 return
-            present = {entry.key: entry for entry in await bucket.list_entries()}
+            present = {
+                entry.key: entry for entry in await bucket.list_entries() if self._is_copied(entry.key)
+            }
             restored = await _read_restored(bucket, copy.marks)
             bases = {
                 key: entry.value for key, entry in present.items() if not _is_edit(entry, shared, restored)
@@ -201,7 +203,11 @@ class KeptValues(Mirror[BucketEntry]):
         self._read_position = max(self._read_position, change.revision)
         if change.key == TIMELINE_KEY and isinstance(change, BucketEntry):
             self._read_marks = decode_marks(change)
-        super()._apply(table, change)
+        if self._is_copied(change.key):
+            super()._apply(table, change)
+
+    def _is_copied(self, key: str) -> bool:
+        return True
 
     def _is_continued(self) -> bool:
         copy = self._copy
@@ -229,6 +235,20 @@ class KeptValues(Mirror[BucketEntry]):
             self._next_save_at = self._clock.monotonic() + CHECK_INTERVAL_S
             if await self._file.save(copy):
                 self._saved = copy
+
+
+class ReturningValues(KeptValues):
+    """A copy that restores its bucket without a command, because its entries neither admit nor order anything."""
+
+    def data_loss_alarm(self) -> str:
+        return ""
+
+    async def _check_and_save(self) -> None:
+        if count := self.count_lost():
+            with suppress(CoordinationError):  # the next check tries again
+                await self.settle_loss(is_accepted=False)
+                log.warning("The cluster engine had lost %d %s. They are restored.", count, self._title)
+        await self._save()
 
 
 def _decode_numbers(entry: BucketEntry | None) -> dict[str, int]:

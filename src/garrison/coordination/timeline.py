@@ -29,7 +29,8 @@ from garrison.core.errors import ClusterUnavailable, Conflict, PeerError
 from garrison.core.rpc import Count, decode, encode
 
 BUCKETS = frozenset({"agents", "manifest", "security", "identities", "incident_work"}).union(
-    ("notifications", "blocks", "drains", "collectors", "indicator_fetches", "search_alerts")
+    ("notifications", "blocks", "drains", "collectors", "indicator_fetches", "search_alerts"),
+    ("journal", "histories", "vulnerabilities", "versions", "upgrades"),
 )
 """The buckets with marks. Nodes keep copies of them."""
 

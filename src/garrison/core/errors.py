@@ -113,6 +113,10 @@ class NodeUnavailable(CoordinationError):
     is_temporary = True
 
 
+class ContentMissing(CoordinationError):
+    """A file store of the cluster engine has no content with this digest."""
+
+
 class KeyTaken(CoordinationError):
     """A key that should be created exists already."""
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
 from garrison.core.clock import Clock
-from garrison.core.errors import ClusterDataLost, ClusterUnavailable, Refused
+from garrison.core.errors import ClusterDataLost, ClusterUnavailable, ContentMissing, Refused
 from garrison.core.log import printable
 from garrison.filesync import manifest, merge, precondition
 from garrison.filesync.generated_store import GeneratedFiles
@@ -160,7 +160,10 @@ class SharedFileChanges:
             for file_version in (current, *former)
         ):
             raise Refused(f"{printable(path)} has no such version", 1006)
-        return await self.download_file_content(digest)
+        try:
+            return await self.download_file_content(digest)
+        except ContentMissing as error:
+            raise Refused("the cluster engine has lost the content of this version", 1006) from error
 
     @contextlib.contextmanager
     def _bypassing_debounce(self, *paths: str) -> Iterator[None]:

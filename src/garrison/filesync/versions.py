@@ -97,6 +97,12 @@ def append_version(versions: Sequence[FileVersion], new_version: FileVersion) ->
     return tuple(reversed(newest_first))
 
 
+def merge_encoded_versions(older: bytes, newer: bytes) -> bytes:
+    """Return a history with the versions of both. Raises `PeerError`."""
+    versions = list(dict.fromkeys((*decode_versions(older), *decode_versions(newer))))
+    return encode_versions(versions[-MAX_VERSIONS_PER_FILE:])
+
+
 def find_deleted_files_to_forget(
     versions_by_path: Mapping[str, Sequence[FileVersion]], existing_paths: Iterable[str]
 ) -> list[str]:

@@ -22,11 +22,12 @@ from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.identity.server_certificate_store import ServerCertificates
 from garrison.coordination.kept_mirror import KeptMirror
-from garrison.coordination.kept_values import KeptValues, Merge
+from garrison.coordination.kept_values import KeptValues, Merge, ReturningValues
 from garrison.coordination.lease import Lease
 from garrison.coordination.nats.server import NatsServer
 from garrison.coordination.presence import Presence
 from garrison.filesync.sync import SharedFiles
+from garrison.filesync.versions import merge_encoded_versions
 from garrison.incidents.live.work_store import follow_saved_changes
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.context import NodeContext
@@ -34,6 +35,7 @@ from garrison.node.engine_connection import make_link, make_nats_server, make_no
 from garrison.notifications.settings import merge_entries
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import WRITE_BATCH_DELAY_S, Registry
+from garrison.upgrades.lost_tasks import LostTasks
 
 LEADER_STREAMS = ("lease", "nodes", "agents", "manifest", "status")
 """The JetStream streams whose leader is moved to the master, because the master writes to them most."""
@@ -46,8 +48,15 @@ KEPT_BUCKETS: dict[DataStore, Merge] = {
     # A position that was made after the loss skips the time before it.
     stores.COLLECTORS: lambda key, lost, present, base: lost,
     stores.SEARCH_CHECKS: lambda key, lost, present, base: lost,
+    stores.FINDING_CURSOR: lambda key, lost, present, base: lost,
+    stores.HISTORIES: lambda key, lost, present, base: lost,
+    stores.JOURNAL: lambda key, lost, present, base: present,
+    stores.UPGRADES: lambda key, lost, present, base: present,
+    stores.VERSIONS: lambda key, lost, present, base: merge_encoded_versions(lost, present),
 }
 """The small buckets that each trusted node copies, with the result for an entry that was lost and written again."""
+
+_COPY_BY_FATE: dict[str, type[KeptValues]] = {"": KeptValues, "returns": ReturningValues, "alarm": LostTasks}
 
 
 class ClusterData:
@@ -72,7 +81,7 @@ class ClusterData:
         self.restricted_nodes = RestrictedNodeStore(link, clock, admit, home.identities)
         self.incident_work = follow_saved_changes(link, clock, home.incident_work)
         self.kept_values = {
-            store: KeptValues(
+            store: _COPY_BY_FATE[store.after_loss](
                 link,
                 clock,
                 store.buckets[0],
@@ -89,10 +98,10 @@ class ClusterData:
             else {
                 IDENTITIES: self.restricted_nodes.mirror,
                 INCIDENT_WORK: self.incident_work,
-                **self.kept_values,
+                **{store: kept for store, kept in self.kept_values.items() if store.after_loss != "returns"},
             }
         )
-        """The copies from which this node can restore single entries."""
+        """The copies of single entries whose loss waits for `garrison cluster recover`."""
         self.presence = self._make_presence()
         self.status_table = AgentStatusTable(
             link, context.node_name, clock, self.restricted_nodes.is_restricted

@@ -7,8 +7,10 @@ from pathlib import Path
 
 from garrison.cli.backup.restore import RESTORERS
 from garrison.cli.backup.save import SAVERS
-from garrison.cluster.recovery.stores import STORES
+from garrison.cluster.recovery.stores import STORES, UPGRADES
 from garrison.config.home import NODE_FOLDERS
+from garrison.coordination import timeline
+from garrison.coordination.kept_values import ReturningValues
 from garrison.filesync.manifest import FILES, FOLDERS
 from tests.support.idle_node import idle_node
 from tests.support.played import played
@@ -65,4 +67,12 @@ async def test_each_store_has_the_backup_restore_and_recovery_handlers_that_it_d
 ) -> None:
     node = idle_node(tmp_path)
     assert set(SAVERS) == set(RESTORERS) == {store for store in STORES if store.is_saved}
-    assert set(node.recovery.steps) == {store for store in STORES if store.is_recovered}
+    assert set(node.recovery.steps) == {store for store in STORES if store.is_recovered} | {UPGRADES}
+    returning = {store for store, kept in node.data.kept_values.items() if isinstance(kept, ReturningValues)}
+    assert returning == {store for store in STORES if store.after_loss == "returns"}
+    assert {store.buckets[0] for store in node.data.kept_values} <= timeline.BUCKETS, "a copy needs marks"
+
+
+def test_each_replicated_store_declares_one_fate_after_a_loss_of_the_engine() -> None:
+    replicated = [store for store in STORES if store.buckets or store.logs]
+    assert [store.name for store in replicated if store.is_recovered == bool(store.after_loss)] == []

@@ -280,6 +280,13 @@ def test_only_master_is_refilled_from_its_worker_and_a_loss_without_copy_is_name
         nodes.wait(lambda: "no running node has w1's alerts from" in site.show_status("m1"), what="the gap")
         assert site.search("m1") == (30, False) and "no running node has its alerts from" in site.last_answer
 
+        nodes["m1"].stop()
+        shutil.rmtree(nodes["m1"].home / "queue/engine")
+        nodes.start("m1", in_sync=False)
+        nodes.wait(
+            lambda: "no running node has w1's alerts from" in site.show_status("m1"), what="the kept gap"
+        )
+
 
 @pytest.mark.invariant
 def test_alerts_are_found_once_after_a_restricted_node_loses_its_disk_and_a_worker_is_renamed(

@@ -23,11 +23,15 @@ from tests.node.cluster.test_drain import enroll
 from tests.node.cluster.test_host_states import connect
 from tests.notifications.test_cluster import call, list_messages
 from tests.outputs.peers import HttpReceiver
+from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
 from tests.support.peers.stock_agent import UNAME
+from tests.support.peers.wpk import build_package
 from tests.vulnerabilities.test_cluster import printed
 
 pytestmark = pytest.mark.long
+
+GROUP_FILE, VERSIONS = "etc/shared/default/agent.conf", "/x/v1/files/versions"
 
 
 def block_address(nodes: Cluster, agent: Agent, address: str) -> None:
@@ -56,6 +60,10 @@ def test_recover_brings_the_small_buckets_back_and_lost_tokens_keep_a_warning(tm
 
     with feed_server() as server, HttpReceiver() as peer, cluster(tmp_path, workers=1, has_api=True) as nodes:
         (agent,) = enroll(nodes, 1)
+        login = (nodes["m1"].address, int(nodes.api_port), "wazuh", first_password(nodes["m1"].home))
+        (nodes["m1"].home / GROUP_FILE).write_text("<agent_config></agent_config>")
+        (tmp_path / "own.wpk").write_bytes(build_package({"payload": b"x"}))
+        assert nodes.tool("m1", "agent_upgrade", "--import", str(tmp_path / "own.wpk")).returncode == 0
         for name in ("on-call", "removed"):
             call(nodes, "m1", "PUT", f"/x/v1/notifications/{name}", kind="webhook", address=peer.url)
         block_address(nodes, agent, "192.0.2.77")
@@ -73,10 +81,15 @@ def test_recover_brings_the_small_buckets_back_and_lost_tokens_keep_a_warning(tm
         for name, text in (
             ("blocks", "value"),
             ("indicator_fetches", "secret/"),
+            ("upgrades", "package/"),
+            ("versions", GROUP_FILE),
+            ("histories", '"m1-'),
+            ("journal", "value"),
             ("drains", '"w1"'),
             ("token-ids", '"ends":{"'),
         ):
             nodes.wait(lambda: is_copied(name, text), what=name)  # noqa: B023
+        journal = nodes.ask("m1", "journal")
 
         nodes["m1"].stop()
         for folder in ("engine", "kept"):
@@ -86,6 +99,7 @@ def test_recover_brings_the_small_buckets_back_and_lost_tokens_keep_a_warning(tm
             "entries of the notifications",
             "entries of the list of blocks",
             "lost the agents",
+            "lost upgrade tasks or packages",
             "lost its key",
         )
         nodes.wait(lambda: all(map(read_status(nodes).__contains__, alarms)))
@@ -97,7 +111,14 @@ def test_recover_brings_the_small_buckets_back_and_lost_tokens_keep_a_warning(tm
             "set_notification",
             {"name": "meanwhile", "item": {"kind": "chat", "address": "json://127.0.0.1:9"}},
         )
-        assert "the notifications restored" in printed(nodes, "m1", "cluster recover")
+        nodes.wait(lambda: nodes.ask("m1", "journal")[-len(journal) :] == journal, what="the audit log")
+        outcome = printed(nodes, "m1", "cluster recover")
+        assert "the notifications restored" in outcome and "LOST: upgrade tasks or packages" in outcome
+        api = ApiClient(*login)
+        oldest = nodes.wait(lambda: api.get(VERSIONS, file=GROUP_FILE)["data"]["affected_items"][1:])[-1]
+        assert "has lost the content" in str(
+            api.get(f"{VERSIONS}/{oldest['digest']}", file=GROUP_FILE, expect=400)
+        )
         printed(nodes, "m1", f"restore {tmp_path}/backup --only notifications,blocks")
         assert list_values(nodes, "notifications", "name") == ["meanwhile", "on-call"]
         assert list_values(nodes, "blocks", "subject") == ["192.0.2.77"]

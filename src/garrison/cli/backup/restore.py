@@ -548,6 +548,10 @@ def _report_skipped_node_config_files(restore: _Restore) -> None:
 def _report_skipped_journal(restore: _Restore) -> None:
     if HISTORY in restore.archive.parts:
         restore.report.notes.append(f"The audit log is not restored; the backup has it as {HISTORY}")
+        restore.report.notes.append(
+            "A backup lacks earlier versions of files, upgrade packages and the cursor of vulnerability alerts: "
+            "a new cluster reports each host as after its first scan"
+        )
 
 
 RESTORERS: dict[stores.DataStore, Callable[[_Restore], None]] = {

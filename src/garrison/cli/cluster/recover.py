@@ -7,7 +7,7 @@ import sys
 
 from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cluster.recovery.plan import Snapshot, has_data_lost_by_engine
-from garrison.cluster.recovery.stores import ENROLLMENT_TOKENS, list_unrecoverable_stores
+from garrison.cluster.recovery.stores import ENROLLMENT_TOKENS, UPGRADES, list_unrecoverable_stores
 from garrison.cluster.rpc.recovery import RecoverCluster, RecoveryOutcome
 from garrison.core.log import printable
 
@@ -106,7 +106,9 @@ def _print_recovery_outcome(outcome: RecoveryOutcome, restored_phrase: str) -> N
                 file=sys.stderr,
             )
     for name in sorted({name for snapshot in outcome.snapshots for name in snapshot.lost}):
-        if any(name in snapshot.lost_positions for snapshot in outcome.snapshots):
+        if name == UPGRADES.name:
+            print(f"LOST: upgrade tasks or packages; {UPGRADES.remedy}")
+        elif any(name in snapshot.lost_positions for snapshot in outcome.snapshots):
             print(f"the {name} {restored_phrase}")  # one entry holds many of them
         else:
             print(

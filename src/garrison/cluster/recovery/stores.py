@@ -1,12 +1,14 @@
 """The inventory of all data that a node stores. Backup, restore and recovery work through this list. Pure.
 
 A test fails when the code or a real engine has a bucket, file store or log that no store on this list has, and when the
-code names such a path. Each replicated store is in the backup, or says why it is not.
+code names such a path. Each replicated store is in the backup, or says why it is not. It also declares its fate
+after the engine lost its data.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Literal
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,6 +28,12 @@ class DataStore:
     """The reason why a backup lacks replicated data."""
     is_recovered: bool = False
     """True if `garrison cluster recover` can restore this data to the cluster engine from a node's local copy."""
+    after_loss: Literal["", "returns", "alarm", "rebuilt", "expendable"] = ""
+    """The fate of other replicated data that the engine has lost.
+
+    It `returns` from a node's copy by itself, raises an `alarm` until `recover` names it, is `rebuilt` from other data,
+    or is `expendable`.
+    """
     is_of_cluster: bool = False
     """True if the paths hold data of one particular cluster. A node that joins another cluster moves them aside."""
     remedy: str = ""
@@ -79,12 +87,18 @@ PUSHED = DataStore(
     is_of_cluster=True,
 )
 HOSTS = DataStore(
-    name="host states", logs=("hosts",), paths=("queue/hosts",), part="hosts", is_of_cluster=True
+    name="host states",
+    logs=("hosts",),
+    paths=("queue/hosts",),
+    part="hosts",
+    after_loss="rebuilt",
+    is_of_cluster=True,
 )
 INCIDENTS = DataStore(
     name="incidents",
     buckets=("incidents", "incident_snapshots"),
     part="incidents",
+    after_loss="rebuilt",
     remedy="the alerts are grouped again, and garrison restore brings back the older work of a backup",
 )
 SETTINGS = DataStore(
@@ -94,9 +108,9 @@ SETTINGS = DataStore(
 )
 JOURNAL = DataStore(
     name="audit log",
-    buckets=("journal", "terms"),
+    buckets=("journal",),
     part="journal",
-    remedy="a backup has it as history.json, for reading",
+    after_loss="returns",
 )
 ENROLLMENT_TOKENS = DataStore(  # they are in the bucket of the agents, but no node has a copy
     name="enrollment tokens",
@@ -114,6 +128,7 @@ COLLECTORS = DataStore(
 UPGRADES = DataStore(
     name="upgrade tasks",
     buckets=("upgrades",),
+    after_loss="alarm",
     part="upgrades",
     is_saved_by_key=True,
     remedy="garrison restore brings back those of a backup; order open upgrades again",
@@ -139,11 +154,12 @@ HISTORIES = DataStore(
     buckets=("histories",),
     part="histories",
     is_saved_by_key=True,
-    remedy="garrison restore brings back that of a backup; until then, a search may not name an old gap",
+    after_loss="returns",
 )
 RESTORES = DataStore(
     name="marks of restored backups",
     buckets=("restores",),
+    after_loss="expendable",
     unsaved_because="they describe the cluster into which a backup was restored",
 )
 IDENTITIES = DataStore(
@@ -185,6 +201,21 @@ SEARCH_CHECKS = DataStore(
     is_recovered=True,
     unsaved_because="they describe a history that a backup lacks",
 )
+VERSIONS = DataStore(
+    name="earlier versions of shared files",
+    buckets=("versions",),
+    paths=("queue/replaced", "queue/feeds", "queue/places", "queue/uploads"),
+    after_loss="returns",  # the list, without the contents
+    is_of_cluster=True,
+    unsaved_because="they can take 64 MiB for each file",
+    remedy="keep the files under version control",
+)
+FINDING_CURSOR = DataStore(
+    name="cursor of vulnerability alerts",
+    buckets=("vulnerabilities",),
+    after_loss="returns",
+    unsaved_because="it names a former feed, which a backup lacks",
+)
 
 STORES = (
     FILES,  # before the agents, which need their groups
@@ -202,13 +233,13 @@ STORES = (
     NOTIFICATIONS,
     HISTORIES,
     RESTORES,
+    VERSIONS,
+    FINDING_CURSOR,
     DataStore(
-        name="earlier versions of shared files",
-        buckets=("versions",),
-        paths=("queue/replaced", "queue/feeds", "queue/places", "queue/uploads"),
-        is_of_cluster=True,
-        unsaved_because="they can take 64 MiB for each file",
-        remedy="keep the files under version control",
+        name="terms of the masters",
+        buckets=("terms",),
+        after_loss="expendable",
+        unsaved_because="a new cluster counts its own; history.json has them for reading",
     ),
     IDENTITIES,
     INCIDENT_WORK,
@@ -218,6 +249,7 @@ STORES = (
     DataStore(
         name="upgrade packages",
         buckets=("packages",),
+        after_loss="alarm",
         unsaved_because="they are the vendor's files, and can take 2 GiB",
         remedy="import them again",
     ),
@@ -237,7 +269,8 @@ STORES = (
     ),
     DataStore(
         name="present state of nodes and agents",
-        buckets=("lease", "nodes", "known_nodes", "members", "status", "vulnerabilities"),
+        buckets=("lease", "nodes", "known_nodes", "members", "status"),
+        after_loss="rebuilt",
         unsaved_because="the running nodes write it again",
         paths=("queue/known_nodes.json",),
         is_of_cluster=True,
@@ -245,6 +278,7 @@ STORES = (
     DataStore(
         name="sessions of the console, and last uses of tokens",
         buckets=("sessions", "token_uses"),
+        after_loss="expendable",
         unsaved_because="an old list would bring back ended sessions",
     ),
     DataStore(
