@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from garrison.agent.integrity.watched_paths import WatchedPaths
 from garrison.agent.sources.links import ForeignLink, open_log_file
+from garrison.config.sections.scans import DirectoryConfig, SyscheckConfig
 from tests.agent.sources.test_collector import Rig, append, plain, restarted
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files to other users")
@@ -92,3 +94,30 @@ def test_a_users_link_does_not_lead_through_the_root_of_a_process(tmp_path: Path
     link(tmp_path / "a.log", f"/proc/self/root{log}", ANNA)
     with pytest.raises(ForeignLink, match="files of a process"):
         open_log_file(str(tmp_path / "a.log"))
+
+
+def watch(path: Path, *, follows: bool) -> WatchedPaths:
+    directory = DirectoryConfig(path=str(path), follow_symbolic_link=follows, report_changes=True)
+    return WatchedPaths(SyscheckConfig(directories=(directory,), skipped=frozenset()), lambda folder: None)
+
+
+@pytest.mark.parametrize(("path", "follows"), [("folder", True), ("f*/a", True), ("folder/a", False)])
+@pytest.mark.parametrize(("maker", "owner"), [(ROOT, ANNA), (ANNA, ANNA), (ANNA, ROOT)])
+def test_file_integrity_judges_the_links_of_its_paths(
+    tmp_path: Path, path: str, follows: bool, maker: int, owner: int
+) -> None:
+    (tmp_path / "real").mkdir()
+    (tmp_path / "real/a").touch()
+    os.chown(tmp_path / "real", owner, -1)
+    link(tmp_path / "folder", "real", maker)
+    paths = watch(tmp_path / path, follows=follows)
+    names = [Path(name).name for name, file in paths.walk(list(paths.roots)) if file]
+    assert (names, len(paths.refused)) == ((["a"], 0) if maker in (ROOT, owner) else ([], 1))
+
+
+def test_file_integrity_reads_no_target_that_appears_behind_a_foreign_link(tmp_path: Path) -> None:
+    link(tmp_path / "folder", "real", ANNA)
+    paths = watch(tmp_path / "folder/a", follows=True)
+    (tmp_path / "real").mkdir()
+    (tmp_path / "real/a").touch()
+    assert [type(result) for _, result in paths.walk(list(paths.roots))] == [ForeignLink]

@@ -225,6 +225,8 @@ class IntegrityScanner(ScanModule):
                 f"The wildcards of '{pattern}' match too many paths. These paths are not watched.",
                 is_loss=True,
             )
+        for path, reason in self._paths.refused.items():
+            self._warn_once(f"'{escape_invalid_utf8(path)}' is not watched, because {reason}.", is_loss=True)
         for path in [path for path, options in self._paths.roots.items() if options.whodata]:
             await self._audit.add_rule(path)
         self._unseen = set(self._table.rows)

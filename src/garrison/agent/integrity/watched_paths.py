@@ -1,6 +1,7 @@
 """Walks the watched folders and reads the attributes of their files. It blocks, so it runs in a thread.
 
-The walk follows no symbolic link. The hashes of a link are those of the path that it points to.
+The walk follows no symbolic link. The hashes of a link are those of the path that it points to. Links in a configured
+path obey the rule for logs, and each read checks them again.
 """
 
 from __future__ import annotations
@@ -19,8 +20,8 @@ import psutil
 
 from garrison.agent.integrity.changes import ExaminedFile
 from garrison.agent.inventory.system import OwnerNames
+from garrison.agent.sources.links import ForeignLink, open_log_file, resolve_path
 from garrison.agent.states.table import escape_invalid_utf8
-from garrison.agent.states.untrusted_files import open_regular_file
 from garrison.config.agent_conf import matches_pattern
 from garrison.config.sections.scans import HASH_CHECKS, DirectoryConfig, PathFilterConfig, SyscheckConfig
 
@@ -91,20 +92,30 @@ class WatchedPaths:
         self._watch = add_watch
         self.roots: dict[str, DirectoryConfig] = {}
         self.too_broad: list[str] = []
+        self.refused: dict[str, str | None] = {}
+        """The paths behind another user's link, each with the reason."""
         for directory in config.directories:
             if directory.path.startswith("/"):
                 if (paths := _expand_glob(directory.path)) is None:
                     self.too_broad.append(directory.path)
                 for path in paths or [directory.path]:
-                    self.roots[
-                        os.path.realpath(path) if directory.follow_symbolic_link else os.path.normpath(path)
-                    ] = directory
+                    self._add_root(os.path.normpath(path), directory)
         mounts = [
             partition
             for partition in psutil.disk_partitions(all=True)
             if _FILE_SYSTEMS.get(partition.fstype) in config.skipped
         ]
         self._skipped = tuple(mount.mountpoint.rstrip("/") + "/" for mount in mounts)
+
+    def _add_root(self, path: str, directory: DirectoryConfig) -> None:
+        try:
+            target = resolve_path(path if directory.follow_symbolic_link else posixpath.dirname(path))
+        except ForeignLink as error:
+            self.refused[path] = error.strerror
+            return
+        except OSError:
+            target = path  # a missing target has no owner yet, so the next scan decides
+        self.roots[target if directory.follow_symbolic_link else path] = directory
 
     def find_directory_config(self, path: str, *, is_folder: bool = False) -> DirectoryConfig | None:
         """Return the `<directories>` options that apply to `path`, or None if the path is not monitored.
@@ -190,6 +201,8 @@ class WatchedPaths:
             for part in _read_chunks(path, status):
                 for hasher in hashes:
                     hasher.update(part)
+        except ForeignLink:
+            raise
         except PermissionError:  # an agent without root still sees the other attributes
             return ExaminedFile(attributes)
         attributes |= {f"hash_{hasher.name}": hasher.hexdigest() for hasher in hashes}
@@ -212,6 +225,6 @@ def _read_chunks(path: str, status: os.stat_result) -> Iterator[bytes]:
     if stat.S_ISLNK(status.st_mode):
         yield bytes(Path(path).readlink())
         return
-    with open_regular_file(path, follows_links=False) as file:
+    with os.fdopen(open_log_file(path), "rb") as file:
         for _ in range(status.st_size // MAX_COPY_BYTES + 1):
             yield file.read(MAX_COPY_BYTES) or b""

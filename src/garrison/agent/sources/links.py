@@ -1,4 +1,4 @@
-"""Opens a log file without letting another user of the host choose which file that is.
+"""Opens a log or a watched file without letting another user of the host choose which file that is.
 
 The agent usually runs as root. A user who may write to a folder of logs could otherwise link any file into it.
 
@@ -12,6 +12,7 @@ import errno
 import os
 import stat
 from contextlib import ExitStack
+from pathlib import Path
 
 MAX_LINKS = 40
 """The links in one path, as in Linux."""
@@ -32,14 +33,19 @@ def open_log_file(path: str) -> int:
         return os.dup(descriptor)
 
 
+def resolve_path(path: str) -> str:
+    """Return the real path of a file or folder. Raises `ForeignLink` or another `OSError`."""
+    with ExitStack() as opened:
+        status, target = os.fstat(_open_path(path, None, os.O_PATH, [], opened)), os.path.realpath(path)
+        if not os.path.samestat(status, os.lstat(target)):
+            raise OSError(errno.ESTALE, "the path leads to another file by now")
+        return target
+
+
 def find_link_target(path: str) -> str:
     """Return the real path of the file behind a link; empty if `path` is no link that `open_log_file` follows."""
     try:
-        if not stat.S_ISLNK(os.lstat(path).st_mode):
-            return ""
-        with os.fdopen(open_log_file(path), "rb") as file:
-            target = os.path.realpath(path)
-            return target if os.path.samestat(os.fstat(file.fileno()), os.lstat(target)) else ""
+        return resolve_path(path) if stat.S_ISLNK(os.lstat(path).st_mode) and Path(path).is_file() else ""
     except OSError:
         return ""
 

@@ -12,14 +12,13 @@ MAX_FILE_BYTES = 4 << 20
 """Default size limit for reading a file that another user of the host may control."""
 
 
-def open_regular_file(path: Path | str, *, follows_links: bool = True) -> BinaryIO:
+def open_regular_file(path: Path | str) -> BinaryIO:
     """Open a regular file for binary reading.
 
     Raises `OSError` on failure, and for a pipe, a device or any other special file.
     """
     if stat.S_ISREG(os.stat(path).st_mode):  # some devices act when they are opened
-        flags = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | (0 if follows_links else os.O_NOFOLLOW)
-        descriptor = os.open(path, flags)
+        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
         if stat.S_ISREG(os.fstat(descriptor).st_mode):
             return os.fdopen(descriptor, "rb")
         os.close(descriptor)
