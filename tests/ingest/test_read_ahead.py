@@ -26,6 +26,7 @@ from garrison.ingest.wal import journal_folder
 from garrison.wire import control
 from garrison.wire.agent_frame import encode_frame
 from tests.ingest.lab import WEB, Node, running
+from tests.ingest.test_bundle_transfers import BUNDLE
 from tests.ingest.test_wal import journal_in, left
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
@@ -245,5 +246,31 @@ def test_a_muted_connection_is_answered_again_after_it_has_caught_up(
             for delay_s in (CAUGHT_UP_S, CAUGHT_UP_S + 1):
                 intake.read_ahead.visit_connections([], began + delay_s, has_progress=True)
             assert not peer.is_muted and peer not in intake.read_ahead
+
+    uvloop.run(play())
+
+
+@pytest.mark.parametrize("is_muted", [False, True])
+def test_the_old_keepalives_of_a_slowed_agent_repeat_no_transfer_of_group_files(
+    tmp_path: Path, is_muted: bool
+) -> None:
+    async def play() -> None:
+        async with flooded(
+            node := make_node(tmp_path, garrison_read_ahead_mb=0 if is_muted else 64)
+        ) as agent:
+            driver, node.bundles[("web",)] = node.server.driver, BUNDLE
+            peer = driver.connections.get_connection(WEB.id)
+            await tick_until(node, lambda: peer in driver.intake.read_ahead and peer.is_muted == is_muted)
+            driver.intake.disable_rate_limits()
+            for count in range(1, 7):
+                agent.keepalive()
+                agent.send(b"1:a:more")
+                await until(lambda count=count: node.count == len(LINES) + count and peer.transfer is None)
+            assert not driver.reports.pushes.problems(node.clock.monotonic())
+            await tick_until(node, lambda: peer not in driver.intake.read_ahead)
+            agent.keepalive()
+            while await agent.receive() not in (control.FILE_END, b""):
+                pass
+            assert peer.is_open
 
     uvloop.run(play())

@@ -45,6 +45,9 @@ FAILURE_REPORT_S = 600.0
 last attempt.
 """
 
+MAX_BACKLOG_S = 600.0
+"""For this time after a whole transfer, a slowed agent's keepalives may be older than the transfer."""
+
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
@@ -56,6 +59,7 @@ class _Attempts:
     count: int = 0
     began_at: float = 0.0
     had_to_wait: bool = False
+    was_whole: bool = False
     may_be_under_way: bool = False
     """True if the whole bundle was written to a slow link and may still be in transit.
 
@@ -87,6 +91,15 @@ class BundleTransfers:
         names = ", ".join(failing[:MAX_NAMED]) + (", ..." if len(failing) > MAX_NAMED else "")
         return [f"group files keep failing to reach agents {names}: check their links, disks and logs"]
 
+    def is_due(self, peer: Peer, agent_id: str, md5: str, *, is_slowed: bool) -> bool:
+        """Return True if a keepalive with another checksum than `md5` should start a transfer now."""
+        if peer.transfer is not None or peer.is_muted or not peer.is_open:
+            return False
+        attempts = self._attempts.get(agent_id)
+        if is_slowed and attempts and attempts.md5 == md5 and attempts.was_whole:
+            return self._clock.monotonic() - attempts.began_at >= MAX_BACKLOG_S
+        return True
+
     async def push_bundle(self, peer: Peer, agent_id: str, bundle: GroupBundle) -> bool:
         """Send a group's bundle (`merged.mg`) to an agent, and return True if all of it was sent.
 
@@ -109,7 +122,7 @@ class BundleTransfers:
         finally:
             peer.transfer = None
             peer.set_pacing(is_on=False)
-        attempts.may_be_under_way = is_whole and attempts.had_to_wait
+        attempts.was_whole, attempts.may_be_under_way = is_whole, is_whole and attempts.had_to_wait
         if not is_whole and not peer.session.closed:
             log.warning("(1246): Unable to send file '%s' to agent ID '%s'.", BUNDLE_FILE_NAME, agent_id)
         return is_whole

@@ -208,7 +208,9 @@ class SessionDriver:
         """
         match effect:
             case effects_of.KeepaliveReceived():
-                self.reports.acknowledge_and_record_keepalive(peer, effect)
+                self.reports.acknowledge_and_record_keepalive(
+                    peer, effect, is_slowed=peer in self.intake.read_ahead
+                )
             case effects_of.Answered():
                 self._deliver_response_and_acknowledge(peer, effect)
             case effects_of.AgentEnded(agent=agent):

@@ -54,7 +54,9 @@ class StatusReporter:
             peer.name = f"{peer.source}.{self._server_id}.{peer.number}"
         return peer.name
 
-    def acknowledge_and_record_keepalive(self, peer: Peer, effect: KeepaliveReceived) -> None:
+    def acknowledge_and_record_keepalive(
+        self, peer: Peer, effect: KeepaliveReceived, *, is_slowed: bool
+    ) -> None:
         """Acknowledge and record an agent's keepalive, and push the shared files if the agent's copy is outdated."""
         agent = self._deps.keys.agent(effect.agent.id) or effect.agent
         if self.is_batching:
@@ -82,7 +84,11 @@ class StatusReporter:
         self._deps.statuses.record_keepalive(
             agent.id, self.session_name(peer), effect.keepalive, synced=synced
         )
-        if bundle is not None and not synced and peer.transfer is None:
+        if (
+            bundle is not None
+            and not synced
+            and self.pushes.is_due(peer, agent.id, bundle.md5, is_slowed=is_slowed)
+        ):
             peer.transfer = bundle
             self._task_set.start(self.pushes.push_bundle(peer, agent.id, bundle), name="push")
 
