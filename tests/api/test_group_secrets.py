@@ -9,9 +9,7 @@ from tests.api.lab import furnish
 from tests.support.api.node import api_node
 from tests.support.played import played
 
-TEXT = (
-    b"<agent_config><localfile><command>curl https://a.example/PLANTED</command></localfile></agent_config>"
-)
+TEXT = b"<agent_config><localfile><command>curl -s PLANTED</command></localfile></agent_config>"
 
 
 @played
@@ -28,7 +26,8 @@ async def test_secrets_in_raw_agent_conf_are_masked_for_a_read_only_user(tmp_pat
 @played
 async def test_secrets_in_running_agent_configuration_are_masked_for_a_read_only_user(tmp_path: Path) -> None:
     source = {
-        "command": "curl https://a.example/PLANTED",
+        "command": "backup.sh PLANTED",
+        "alias": "backup.sh PLANTED",
         "labels": [{"key": "env", "value": "test"}, {"key": "token", "value": "PLANTED"}],
     }
     text = json.dumps({"localfile": [source], "wmodules": [{"aws-s3": {"secret_key": "PLANTED", "port": 1}}]})

@@ -28,6 +28,9 @@ SECRET_SECTIONS = [
     "<localfile><command>mysql -u a -pPLANTED; sshpass -p PLANTED a --token  'b PLANTED'</command></localfile>",
     """<localfile><command>AWS_SECRET_ACCESS_KEY=PLANTED a -d '{"token": "PLANTED"}'</command></localfile>""",
     "<localfile><command>curl -H 'Authorization: Splunk PLANTED' --user=a:PLANTED</command></localfile>",
+    "<localfile><command>backup.sh -v PLANTED</command></localfile>",
+    "<syscheck><prefilter_cmd>A=PLANTED b</prefilter_cmd></syscheck>",
+    "<command><extra_args>PLANTED</extra_args></command>",
     "<a>-----BEGIN PRIVATE KEY-----\nPLANTED\n-----END PRIVATE KEY-----</a>",
     "<!-- <a token='PLANTED'> --><!-- the old password was PLANTED -->",
 ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import re
 from collections.abc import Iterator
@@ -15,10 +16,13 @@ import pytest
 from garrison.access.rights_table import ROLES
 from garrison.api.route_table import build_all_routes
 from garrison.console.page_table import all_page_routes
+from garrison.registry.model import Agent
 from tests.cli.diagnose.test_command import archive_texts
 from tests.config.test_masked import SECRET_SECTIONS
+from tests.node.cluster.test_drain import enroll
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import KEY, Cluster, cluster
+from tests.support.peers.stock_agent import StockAgent
 
 ENROLLMENT, AGENT_KEY = "Planted-Enrollment-7Qx", "c0ffee" * 10 + "1234"
 HOOK, API_KEY, USER_PASSWORD = "https://hooks.example/planted-hook", "planted-api-key", "Planted.Passw0rd"
@@ -256,6 +260,19 @@ def test_no_shipped_role_reads_the_secrets_of_a_group_that_it_may_not_change(tmp
         api = ApiClient(nodes["m1"].address, int(nodes.api_port), "wazuh", first_password(home))
         nodes.wait(lambda: "PLANTED" in (api.find("/groups/default/files/merged.mg", raw="true") or ""))
         nodes.wait(lambda: "of a group has a fault" in output(nodes, "garrison cluster status"))
+        merged = api.get("/groups")["data"]["affected_items"][0]["mergedSum"]
+        sums = [hashlib.new(name, GROUP_CONF.encode()).hexdigest() for name in ("md5", "sha256")]
+        secrets = ["PLANTED", merged, *sums]
+
+        async def report_sums(agent: Agent) -> None:
+            connection = await StockAgent(agent).connect(nodes.agent_port, nodes["m1"].address)
+            await connection.hello()
+            connection.keepalive(merged)
+            await connection.receive()
+            connection.close()
+
+        asyncio.run(report_sums(enroll(nodes, 1)[0]))
+        nodes.wait(lambda: merged in str(api.get("/agents")))
         requests, readers, shown = list(list_requests_in_each_format()), set(), {}
         for number, (role, _) in enumerate(ROLES, 1):
             user = api.post("/security/users", json={"username": role, "password": USER_PASSWORD})
@@ -264,12 +281,33 @@ def test_no_shipped_role_reads_the_secrets_of_a_group_that_it_may_not_change(tmp
             for path, query in requests:
                 reply = caller.answer("GET", path, **query)
                 assert reply.status_code not in (401, 429), (path, reply.text)
-                if "PLANTED" in reply.text:
+                if any(secret in reply.text and secret not in path for secret in secrets):
                     shown[role] = (path, query)
                 if "visible.log" in reply.text and path.startswith("/x/v1/files/"):
                     readers.add(role)
+            if role == "readonly":
+                check_masked_sums(caller, merged)
         assert set(shown) == {"administrator", "agents_admin"}, shown
         assert readers - set(shown) == {"readonly", "agents_readonly", "analyst", "auditor"}
+
+
+def check_masked_sums(reader: ApiClient, true_sum: str) -> None:
+    """The sums still compare and select, and no filter confirms a true one."""
+
+    def list_items(path: str, **query: str) -> Any:
+        return reader.get(path, **query)["data"]["affected_items"]
+
+    shown = list_items("/groups")[0]["mergedSum"]
+    assert [item["mergedSum"] for item in list_items("/agents", agents_list="001")] == [shown]
+    for value, count in ((shown, 1), (true_sum, 0)):
+        assert (
+            len(list_items("/agents", q=f"mergedSum={value}"))
+            == len(list_items("/agents", search=value))
+            == count
+        )
+    file = "etc/shared/default/agent.conf"
+    digest = list_items("/x/v1/files/versions", file=file)[0]["digest"]
+    assert "visible.log" in reader.answer("GET", f"/x/v1/files/versions/{digest}", file=file).text
 
 
 def list_requests_in_each_format() -> Iterator[tuple[str, dict[str, Any]]]:

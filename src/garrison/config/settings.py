@@ -76,6 +76,9 @@ _SECRET_ARGUMENTS = tuple(
 _PRIVATE_KEY = re.compile(
     r"(?:(?<=PRIVATE KEY-----)|(?<=PRIVATE KEY BLOCK-----))(?:(?!-----).)+(?=-----END)", re.DOTALL
 )
+_COMMAND_OPTIONS = frozenset({"command", "prefilter_cmd"})
+_PROGRAM = re.compile(r"""\s*(?:"[^"=]*"|[\w./\\:%$~+!-]+)(?:\s+-[a-zA-Z])*(?:\s+|$)""")
+"""The start of a command that holds no secret: the program, and its first flags of one letter."""
 _NO_SECRETS = frozenset({"use_password", "require_token", "ssl_manager_key", "audit_key"})
 """Options whose names look like secrets but are not: a flag, a path and a tag of audit rules."""
 
@@ -130,9 +133,16 @@ def redact_value(name: str, text: str) -> str:
     """Return the value of an option or attribute with its secrets masked, for users who may not change the
     configuration.
     """
+    if name in _COMMAND_OPTIONS and text.strip():  # nothing tells a bare password from another argument
+        start = match[0] if (match := _PROGRAM.match(text)) else ""
+        return redact_text(start) + MASK * (start != text)
     # its host cannot be separated from its secret parts
     is_odd_url = name.endswith("url") and not _WHOLE_URL.fullmatch(text)
-    return MASK if text.strip() and (is_odd_url or is_secret(name)) else redact_text(text)
+    return (
+        MASK
+        if text.strip() and (is_odd_url or is_secret(name) or name == "extra_args")
+        else redact_text(text)
+    )
 
 
 def redact_json(value: object, name: str = "") -> object:
@@ -142,6 +152,8 @@ def redact_json(value: object, name: str = "") -> object:
         if name == "labels":  # its `key` is no secret, but the name of its value
             label = str(value.get("key"))
             names = {"key": "", "value": label if is_secret(label) else ""}
+        elif "command" in value:  # without an alias, an agent repeats the command as the source's name
+            names = {member: "command" for member, part in value.items() if part == value["command"]} | names
         return {member: redact_json(part, names.get(member, str(member))) for member, part in value.items()}
     if isinstance(value, list):
         return [redact_json(part, name) for part in value]

@@ -7,7 +7,7 @@ from typing import Any
 
 from garrison.api.agents import filters, items
 from garrison.api.agents.change_views import require_group_access
-from garrison.api.agents.group_items import build_group_json, hex_digest
+from garrison.api.agents.group_items import build_group_json, hex_digest, make_sum_mask
 from garrison.api.agents.items import SHAPE
 from garrison.api.agents.views import all_agent_rows, filter_agents_by_permission
 from garrison.api.http import envelope
@@ -61,7 +61,8 @@ async def list_groups(call: Call, api: Api) -> Answer:
     members = await api.thread_pool(
         lambda: items.count_group_members(all_agent_rows(api)[1:].count_by_values(("group",)))
     )
-    groups = [build_group_json(api, name, members.get(name, 0), call["hash"]) for name in names]
+    mask = make_sum_mask(call, api)
+    groups = [build_group_json(api, name, members.get(name, 0), call["hash"], mask) for name in names]
     page = build_list_page(groups, parse_list_options(call.values), SHAPE_OF_GROUPS, call.at)
     return envelope.build_list_response(page.items, failures, GROUPS, page.total)
 
@@ -111,7 +112,9 @@ async def list_group_agents(call: Call, api: Api) -> Answer:
 
 
 def _build_group_members_page(call: Call, api: Api, group_name: str) -> Answer:
-    members = all_agent_rows(api).filter_by_predicate("group", lambda groups: group_name in (groups or ()))
+    members = all_agent_rows(api, call).filter_by_predicate(
+        "group", lambda groups: group_name in (groups or ())
+    )
     seen = filters.filter_agent_rows(filter_agents_by_permission(call, members), call.values, call.at)
     page = build_list_page(seen, parse_list_options(call.values), SHAPE, call.at)
     return envelope.build_list_response(
@@ -213,8 +216,9 @@ async def list_group_files(call: Call, api: Api) -> Answer:
         failures = Failures()
         failures.add(name, 1710)
         return envelope.build_list_response([], failures, texts)
+    mask = make_sum_mask(call, api)
     rows = [
-        {"filename": filename, "hash": hex_digest(content, call["hash"])}
+        {"filename": filename, "hash": hex_digest(content, call["hash"], mask)}
         for filename, content in api.groups.read_group_files(name).items()
     ]
     page = build_list_page(rows, parse_list_options(call.values), SHAPE_OF_FILES, call.at)

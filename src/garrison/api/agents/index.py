@@ -193,6 +193,7 @@ class AgentRowTable(ItemTable[AgentRow]):
         positions: Sequence[int],
         status_of: StatusLookup,
         host_of: Callable[[str], str],
+        mask_sum: Callable[[str], str] = str,
         *,
         is_by_id: bool = True,
     ) -> None:
@@ -200,6 +201,7 @@ class AgentRowTable(ItemTable[AgentRow]):
         self._positions = positions
         self._status_of = status_of
         self._host_of = host_of
+        self._mask_sum = mask_sum
         self._is_by_id = is_by_id
         self._counts: Counter[AgentTraits] | None = None
 
@@ -217,13 +219,13 @@ class AgentRowTable(ItemTable[AgentRow]):
             return self.select_positions(self._positions[key])
         agent = self._agent_index.agents[self._positions[key]]
         status = self._get_status(agent)
-        return AgentRow(agent, status, self._host_of(status.node) if status.node else "")
+        return AgentRow(agent, status, self._host_of(status.node) if status.node else "", self._mask_sum)
 
     def __iter__(self) -> Iterator[AgentRow]:
         hosts = ValueCache(lambda node: self._host_of(node) if node else "")
         for agent in self._pick_values_at_selected_positions(self._agent_index.agents):
             status = self._get_status(agent)
-            yield AgentRow(agent, status, hosts[status.node])
+            yield AgentRow(agent, status, hosts[status.node], self._mask_sum)
 
     def select_positions(self, positions: Sequence[int], *, is_by_id: bool | None = None) -> AgentRowTable:
         """Return the rows at the given positions of the same agent index.
@@ -231,7 +233,9 @@ class AgentRowTable(ItemTable[AgentRow]):
         `is_by_id` states whether the new rows are sorted by agent id; by default, they inherit that flag from this table.
         """
         is_by_id = self._is_by_id if is_by_id is None else is_by_id
-        return AgentRowTable(self._agent_index, positions, self._status_of, self._host_of, is_by_id=is_by_id)
+        return AgentRowTable(
+            self._agent_index, positions, self._status_of, self._host_of, self._mask_sum, is_by_id=is_by_id
+        )
 
     def _get_status(self, agent: Agent) -> AgentStatus:
         return self._agent_index.manager if agent.id == MANAGER_ID else self._status_of(agent.id) or NEVER
@@ -244,7 +248,7 @@ class AgentRowTable(ItemTable[AgentRow]):
 
     def _build_row_for_shared_field_values(self, traits: AgentTraits) -> AgentRow:
         node = traits.status.node
-        return AgentRow(traits.agent, traits.status, self._host_of(node) if node else "")
+        return AgentRow(traits.agent, traits.status, self._host_of(node) if node else "", self._mask_sum)
 
     def _map_rows_cached_by_shared_fields(self, compute: Callable[[AgentRow], Any]) -> Iterator[Any]:
         """Yield `compute(row)` for each agent, calling it only once for all agents with the same shared field values."""

@@ -48,6 +48,8 @@ class AgentRow(NamedTuple):
     agent: Agent
     status: AgentStatus
     manager: str = ""
+    mask_sum: Callable[[str], str] = str
+    """The result of `make_sum_mask` for the caller."""
 
     @property
     def state(self) -> str:
@@ -142,8 +144,8 @@ _FIELD_READERS: dict[str, tuple[FieldKind, Callable[[AgentRow], Any]]] = {
     "node_name": (FieldKind.TEXT, _node_name_or_unknown),
     "group": (FieldKind.MANY, lambda row: list(row.agent.groups) or None),
     "group_config_status": (FieldKind.TEXT, _group_config_sync_status),
-    "configSum": (FieldKind.TEXT, attrgetter("status.config_sum")),
-    "mergedSum": (FieldKind.TEXT, attrgetter("status.merged_sum")),
+    "configSum": (FieldKind.TEXT, lambda row: row.status.config_sum and row.mask_sum(row.status.config_sum)),
+    "mergedSum": (FieldKind.TEXT, lambda row: row.status.merged_sum and row.mask_sum(row.status.merged_sum)),
     **{name: (FieldKind.DATE, _make_formatted_date_getter(name)) for name in _TIMESTAMP_GETTERS},
     "os.name": (FieldKind.TEXT, attrgetter("status.os_name")),
     "os.version": (FieldKind.VERSION, attrgetter("status.os_version")),

@@ -9,7 +9,7 @@ from typing import Any
 
 from garrison.access.rights import Facts
 from garrison.api.agents import filters, items
-from garrison.api.agents.group_items import build_group_json
+from garrison.api.agents.group_items import build_group_json, make_sum_mask
 from garrison.api.agents.index import AgentRowTable
 from garrison.api.agents.items import MANAGER_ID, NEVER, SHAPE, AgentRow, build_manager_row
 from garrison.api.http import envelope
@@ -26,10 +26,12 @@ Answer = dict[str, Any]
 FOUND = build_list_response_messages("agents", "were returned")
 
 
-def all_agent_rows(api: Api) -> AgentRowTable:
-    """Return the rows of all agents sorted by id, the manager first."""
-    index = api.agents.get_listing_index()
-    return AgentRowTable(index, range(len(index.agents)), api.agents.get_status, api.cluster.get_host_name)
+def all_agent_rows(api: Api, call: Call | None = None) -> AgentRowTable:
+    """Return the rows of all agents sorted by id, the manager first. Pass `call` if the caller sees or filters them."""
+    index, mask = api.agents.get_listing_index(), make_sum_mask(call, api) if call else str
+    return AgentRowTable(
+        index, range(len(index.agents)), api.agents.get_status, api.cluster.get_host_name, mask
+    )
 
 
 def find_agent_row(api: Api, agent_id: str) -> AgentRow | None:
@@ -78,8 +80,8 @@ def select_agent_rows(
     Unknown and forbidden ids are added to `failures`.
     """
     if not agent_ids:
-        return filter_agents_by_permission(call, all_agent_rows(api), rbac_action)
-    selected_rows = []
+        return filter_agents_by_permission(call, all_agent_rows(api, call), rbac_action)
+    selected_rows, mask = [], make_sum_mask(call, api)
     for agent_id in call.rights.filter_allowed_ids(
         rbac_action, agent_ids, lambda requested_id: get_agent_rbac_attributes(api, requested_id), failures
     ):
@@ -87,7 +89,7 @@ def select_agent_rows(
         if row is None:
             failures.add(agent_id, 1701)
         else:
-            selected_rows.append(row)
+            selected_rows.append(row._replace(mask_sum=mask))
     return sorted(selected_rows, key=lambda row: int(row.agent.id))
 
 
@@ -135,7 +137,7 @@ async def list_outdated_agents(call: Call, api: Api) -> Answer:
     """List the stock agents that are older than the wanted version."""
 
     def build_page() -> Answer:
-        rows = filter_agents_by_permission(call, all_agent_rows(api))
+        rows = filter_agents_by_permission(call, all_agent_rows(api, call))
         mask = (not row.is_manager and row.status.is_outdated(api.wanted_agent_version) for row in rows)
         return _build_agent_page_response(call, rows.filter_by_mask(mask))
 
@@ -155,7 +157,7 @@ def _count_agents_by_requested_fields(call: Call, api: Api) -> Answer:
                 1724, f"agents have no field '{name[:60]}'; they have {', '.join(items.FIELDS)}"
             )
     rows = filter_by_query_and_search(
-        filter_agents_by_permission(call, all_agent_rows(api)),
+        filter_agents_by_permission(call, all_agent_rows(api, call)),
         parse_list_options(call.values),
         SHAPE,
         call.at,
@@ -175,7 +177,7 @@ def _count_agents_by_requested_fields(call: Call, api: Api) -> Answer:
 
 def list_readable_agent_rows(call: Call, api: Api) -> AgentRowTable:
     """Return the agents that the caller may read, sorted by id, without the manager."""
-    return filter_agents_by_permission(call, all_agent_rows(api)[1:])
+    return filter_agents_by_permission(call, all_agent_rows(api, call)[1:])
 
 
 def _count_agents_per_value_combination(rows: AgentRowTable, *fields: str) -> list[Answer]:
@@ -295,8 +297,9 @@ async def get_overview(call: Call, api: Api) -> Answer:
     agent.
     """
     data, members = await api.thread_pool(lambda: _build_overview(call, api))
+    mask = make_sum_mask(call, api)
     groups = [
-        build_group_json(api, name, members.get(name, 0), "md5")
+        build_group_json(api, name, members.get(name, 0), "md5", mask)
         for name in _list_readable_group_names(call, api)
     ]
     return envelope.build_data_response({**data, "groups": groups}, "The overview was returned")

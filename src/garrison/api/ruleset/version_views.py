@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import Annotated
 
 from msgspec import Meta
 
+from garrison.api.agents.group_items import make_sum_mask
 from garrison.api.agents.group_views import mask_file_secrets, require_valid_agent_conf
 from garrison.api.http import formats
 from garrison.api.http.envelope import ApiReply, build_file_response
@@ -38,7 +40,10 @@ routes = TypedRoutes()
 async def list_file_versions(call: Call, api: Api, file: _Path, options: ListOptions) -> Listed[Document]:
     """Return a page of the current and earlier versions of a shared file, newest first."""
     _require_access(call, file, is_write=False)
-    page = build_list_page(list(await api.cluster.list_file_versions(file)), options, SHAPE, call.at)
+    mask, versions = _make_digest_mask(call, api, file), await api.cluster.list_file_versions(file)
+    page = build_list_page(
+        [{**item, "digest": mask(item["digest"])} for item in versions], options, SHAPE, call.at
+    )
     return Listed(page.items, page.total)
 
 
@@ -46,6 +51,8 @@ async def list_file_versions(call: Call, api: Api, file: _Path, options: ListOpt
 async def get_file_version(call: Call, api: Api, digest: _Digest, file: _Path) -> ApiReply:
     """Return the content of one version of a shared file, selected by its digest."""
     _require_access(call, file, is_write=False)
+    mask, versions = _make_digest_mask(call, api, file), await api.cluster.list_file_versions(file)
+    digest = next((item["digest"] for item in versions if mask(item["digest"]) == digest), digest)
     content, parts = await api.cluster.read_file_version(file, digest), file.split("/")
     if shared_file_kind(file) == "groups":
         content = await mask_file_secrets(call, api, parts[2], parts[-1], content)
@@ -61,6 +68,15 @@ async def restore_file_version(call: Call, api: Api, digest: _Digest, file: _Pat
         await api.thread_pool(lambda: require_valid_agent_conf(content, file, api))
     await api.cluster.change_shared_file(file, content, call.caller_name, call.precondition)
     return Message(f"{file} has the content of that version again")
+
+
+def _make_digest_mask(call: Call, api: Api, path: str) -> Callable[[str], str]:
+    """Return the mask for a file's digests. Its editors need the true ones for `If-Match`."""
+    if shared_file_kind(path) != "groups" or call.rights.allows(
+        "group:update_config", {"group:id": (path.split("/")[2],)}
+    ):
+        return str
+    return make_sum_mask(call, api)
 
 
 def _require_access(call: Call, path: str, *, is_write: bool) -> None:

@@ -277,7 +277,7 @@ def _compare_shared_files(
 
 
 def _format_file_digests_for_display(path: str, digests_by_node: Places) -> Places:
-    if path in SECRET_FILES:
+    if path in SECRET_FILES or path.startswith("etc/shared/"):
         return _mask_secret_values_with_letters(digests_by_node)
     return {
         node: (value[0][:12], "") if value is not None else None for node, value in digests_by_node.items()
