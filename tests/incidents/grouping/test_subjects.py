@@ -10,7 +10,8 @@ import pytest
 
 from garrison.core.severity import SEVERITIES
 from garrison.incidents.grouping.baseline import MAX_NEW_SUBJECTS
-from garrison.incidents.model import SURPLUS_TITLE, Incident
+from garrison.incidents.model import MAX_ACTIVITIES, SURPLUS_TITLE, Incident
+from garrison.incidents.paging import find_provider_severity
 from tests.incidents.grouping.test_days import ENTERED, HOUR, Days
 from tests.incidents.lab import START, alert_line
 from tests.oracle.test_signals import compare
@@ -28,6 +29,7 @@ KINDS: dict[str, Callable[[str], dict[str, Any]]] = {
     "Sigma": lambda name: {"rule": {"sigma": [{"id": "900"}, {"id": name}]}},
     "signature": lambda name: {"data": {"signature": name}},
     "stock Suricata": lambda name: {"data": {"alert": {"signature": name}}},
+    "Maltiverse": lambda name: {"data": {"threat": {"indicator": {"name": name}}}},
     "joined Defender": lambda name: {"data": {"win": {"eventdata": {"threatName": name}}}},
     "Defender": lambda name: {"data": {"win": {"eventdata": {"threat Name": name}}}},
 }
@@ -79,10 +81,12 @@ def test_a_subject_that_returns_after_a_quiet_hour_reopens_its_incident(days: Da
     assert [(item.id, item.alert_count) for item in list_open(days)] == [(1, 2)]
 
 
-def test_a_wave_takes_only_its_subject(days: Days) -> None:
+@pytest.mark.parametrize("level", [9, 12])
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_wave_takes_only_its_subject(days: Days, kind: str, level: int) -> None:
     for host in range(1, 31):
-        add(days, host, host, "update", 12)
-    add(days, 40, 7, "backdoor", 12)
+        add(days, host, host, "update", level, kind)
+    add(days, 40, 7, "backdoor", level, kind)
     assert {(item.title, item.kind, len(item.hosts)) for item in days.group()} == {
         ("update", "wave", 30),
         ("backdoor", "", 1),
@@ -167,3 +171,42 @@ def test_a_guess_beyond_the_limit_of_subjects_joins_the_login_that_follows(days:
         )
     days.add(100, 2, 901, 3, ENTERED, srcip=f"46.0.0.{MAX_NEW_SUBJECTS}", dstuser="ana")
     assert {"900", "901"} in [{activity.rule_id for activity in item.activities} for item in days.group()]
+
+
+@pytest.mark.parametrize("level", [9, 12])
+@pytest.mark.parametrize("hosts", [1, 4])
+@pytest.mark.parametrize("kind", ["search", "value", "file", "Sigma", "signature"])
+def test_a_harmless_daily_wave_hides_no_other_subject(days: Days, kind: str, hosts: int, level: int) -> None:
+    for day in range(5):
+        for host in range(1, 5):
+            add(days, day * 24 * HOUR + host, host, "update", level, kind)
+        days.close(list_open(days), day * 24 * HOUR + 10)
+    for host in range(1, hosts + 1):
+        add(days, 96 * HOUR + 20 + host, host, "backdoor", level, kind)
+    assert [item.title for item in list_open(days)] == ["backdoor"]
+
+
+def test_quiet_subjects_beyond_the_limit_make_no_incident_but_join_one(days: Days) -> None:
+    for number in range(2 * MAX_NEW_SUBJECTS):
+        add(days, number, 1, f"decoy{number}", 3)
+    assert days.group() == []
+    days.add(200, 1, 901, 12)
+    add(days, 201, 1, "tool", 3)
+    assert [activity.description for item in days.group() for activity in item.activities] == [
+        "rule 901",
+        "tool",
+    ]
+
+
+def test_a_full_incident_pages_the_provider_for_an_attack_and_not_for_a_customers_searches(
+    days: Days,
+) -> None:
+    for number in range(2 * MAX_ACTIVITIES):
+        days.add(number, 1, 201659, 15, ["queue_critical"], signature=f"search {number}")
+    (full,) = [item for item in days.group() if item.unlisted_count]
+    assert (full.severity, find_provider_severity(full)) == ("critical", "")
+    for number in range(MAX_NEW_SUBJECTS + 1):
+        days.add(700 + number, 1, 900, 10, ["queue_high"], signature=f"attack {number}")
+    for number in range(MAX_ACTIVITIES):
+        days.add(800 + number, 1, 201659, 15, ["queue_critical"], signature=f"later {number}")
+    assert [find_provider_severity(item) for item in days.group() if item.id == full.id] == ["high"]

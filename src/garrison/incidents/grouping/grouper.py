@@ -206,10 +206,13 @@ class Grouper:
             if _is_inside_spray(signal):
                 signal.urgency = max(signal.urgency, HIGH_URGENCY)
             if signal.subject and not baseline.admit_subject(signal):
-                group = self._collect_surplus(signal)
-                self._note_guess(signal, group)
-                yield group
-                continue
+                if signal.level > MAX_QUIET_LEVEL or signal.urgency:
+                    group: Group | None = self._collect_surplus(signal)
+                    self._note_guess(signal, group)
+                    yield group
+                    continue
+                # It would make no incident within the limit either, but it may be a step of one.
+                signal = replace(signal, subject="")
             is_sender = signal.host.agent_id == "000"
             baseline.observe(signal, state.senders if is_sender else len(baseline.sightings) - state.senders)
             key = signal.scope_key(signal.topic)
@@ -555,12 +558,10 @@ class Grouper:
             )
         return self._publish(pool)
 
-    def _collect_surplus(self, signal: Signal) -> Group | None:
+    def _collect_surplus(self, signal: Signal) -> Group:
         """Count a subject beyond its host's limit, as a new one without verdicts. The baseline does not learn it."""
         if _is_outside_attempt(signal) and not self._has_lead(signal):
             return self._collect_attempt(signal)
-        if signal.level <= MAX_QUIET_LEVEL and not signal.urgency:
-            return None
         pool = self._open_pool("overflow", "subjects", signal)
         activity = self._count(pool, signal)
         activity.is_surplus, activity.weight = True, Weight(importance_factor=signal.importance_factor)

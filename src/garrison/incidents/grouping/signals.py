@@ -107,6 +107,14 @@ SUBJECT_SOURCES = (
     SubjectSource(("data.dstuser",), ("password_found",)),
     SubjectSource(("syscheck.path", "syscheck.value_name")),
     SubjectSource(("data.osquery.name", "data.query", "data.file"), ("osquery",)),
+    SubjectSource(("data.title", "data.file"), ("rootcheck",)),
+    SubjectSource(
+        tuple(
+            f"data.win.eventdata.{name}"
+            for name in ("threat Name", "threatName", "path", "new Value", "newValue")
+        ),
+        ("windows_defender",),
+    ),
     SubjectSource(("data.signature", "data.indicator", "data.file")),
     SubjectSource(("data.win.eventdata.threat Name", "data.win.eventdata.threatName")),
     SubjectSource(("data.win.eventdata.targetFilename", "data.win.eventdata.imageLoaded")),
@@ -116,6 +124,7 @@ SUBJECT_SOURCES = (
     SubjectSource(
         ("data.audit.file.name",), ("audit_watch_write", "audit_watch_read", "audit_watch_attribute")
     ),
+    SubjectSource(("data.threat.indicator.name",)),
     SubjectSource(("data.id",), ("ids",)),
     SubjectSource(("data.extra_data", "data.url"), ("virus",)),
 )
