@@ -88,8 +88,8 @@ def test_a_flood_from_spoofed_syslog_addresses_does_not_evict_entries_of_an_agen
 def test_a_brute_force_is_still_detected_during_a_flood_from_many_new_senders(
     queue: str, location: bytes
 ) -> None:
-    """The table holds the entries of about 60 addresses, and each of these has fewer than the attacked host."""
-    analyzer, levels = Analyzer(starter_program(), host_name=b"m", memory_bytes=800_000), []
+    """The table holds the entries of about 50 addresses, and each of these has fewer than the attacked host."""
+    analyzer, levels = Analyzer(starter_program(), host_name=b"m", memory_bytes=600_000), []
     line = b"Dec 10 10:00:00 gate sshd[9]: %s password for %s from %s port 4242 ssh2"
     for guess in range(-5, 9):
         at = AT + 10 * guess

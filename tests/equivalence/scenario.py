@@ -136,7 +136,7 @@ def _logon(event_id: int, address: str, user: str, host: str, **data: str) -> st
 def _draw_fleet_attacks(
     chance: random.Random, addresses: Iterator[str], accounts: Iterator[str]
 ) -> Iterator[list[tuple[str, str]]]:
-    """Yield the attacks that the starter rules 204910 to 204917 find. Some agents read the logs of two hosts."""
+    """Yield the attacks that the starter rules 204910 to 204918 find. Some agents read the logs of two hosts."""
 
     def draw_hosts(count: int) -> list[tuple[str, str]]:
         return chance.sample([(agent, f"host{agent}{suffix}") for agent in AGENTS for suffix in "ab"], count)
@@ -163,6 +163,8 @@ def _draw_fleet_attacks(
     yield [(agent, _sshd("Accepted", "10.6.0.1", account, host)) for agent, host in draw_hosts(10)]
     account = next(accounts)
     yield [(agent, _logon(4624, "10.6.0.2", account, host, LogonType="10")) for agent, host in draw_hosts(10)]
+    address, agents = next(addresses), chance.sample(AGENTS, 3)
+    yield [(agents[n % 3], _sshd("Accepted" if n == 2 else "Failed", address, f"s{n}")) for n in range(6)]
 
 
 def _draw_attacks(chance: random.Random) -> Iterator[list[tuple[str, str]]]:

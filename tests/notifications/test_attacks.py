@@ -61,6 +61,9 @@ def test_each_search_intruder_connection_and_spray_is_named_in_a_message(tmp_pat
         for number, host in enumerate(hosts[:3]):
             fleet.log(host, sshd(f"guest{number}", 0).replace(SOURCE, f"198.51.100.{number}"))
             wait_for_message(f"guest{number} logged in from 198.51.100.{number}")
+        for number, log in enumerate([sshd("dora", 0), *spray(sshd)]):
+            fleet.log(hosts[number % 2], log.replace(SOURCE, "203.0.113.77"))
+        wait_for_message("on several hosts found the password of dora")
 
         nodes.wait(lambda: time.time() > sent_at + SETTLE_S + 2)  # else the second check finds the events
         watch("tapes", "high")

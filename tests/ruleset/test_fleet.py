@@ -17,7 +17,7 @@ from tests.support.clock import FakeClock
 from tests.support.reference import reference_path
 from tests.support.starter import starter_program
 
-FLEET = set(range(204910, 204918))
+FLEET = set(range(204910, 204919))
 
 
 def list_fleet_alerts(logs: Iterable[tuple[int, str]], every_s: float = 0.1) -> list[int]:

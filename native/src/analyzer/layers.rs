@@ -315,6 +315,7 @@ impl<'r> Evaluation<'r, '_> {
         let role = Role::Fact(fact.first_seen_line.as_ref());
         for node in nodes {
             let mut walk = Walk::new(self, event, role, None);
+            walk.above = matched.last().copied();
             let Some(rule) = self.find_rule(&mut walk, node)? else { continue };
             walk.passed.extend(&matched);
             let mut verdict = self.build_verdict(&mut walk, rule)?;

@@ -55,7 +55,7 @@ pub struct Walk<'r, 'w> {
     evidence: Evidence,
     parent: Option<&'r Rule>,
     /// The parent of the rule that is being tested.
-    above: Option<&'r Rule>,
+    pub above: Option<&'r Rule>,
     /// The rules above the result that still count the event.
     pub passed: Vec<&'r Rule>,
     pub fact: Option<Fact>,
@@ -280,6 +280,9 @@ impl<'r> Evaluation<'r, '_> {
         let is_success = search.success_group.as_ref()?.test(Subject::new(&walk.above?.info.groups), &mut self.limit);
         let earlier = count_attempt(&mut self.memory.table, plan, search, walk.event, is_success)?;
         walk.evidence.previous = earlier.iter().take(MAX_PREVIOUS_LOGS).map(|sighting| sighting.log.clone()).collect();
+        if search.crosses_agents {
+            walk.counted_senders.extend(earlier.iter().map(|sighting| sighting.sender.clone()));
+        }
         let logs = earlier.iter().map(|sighting| (&sighting.sender[..], &sighting.log[..]));
         let own = (&walk.event.sender_id()[..], &walk.event.full_log[..]);
         let span_s = find_excess_span(logs.chain([own]), search.timeframe_s, walk.event.at);
@@ -412,7 +415,8 @@ impl<'r> Evaluation<'r, '_> {
             with_parents = [&[rule][..], &walk.passed].concat();
             &with_parents
         };
-        let plans = self.list_counting_plans(walk, self.plans, rules);
+        let mut plans = self.list_counting_plans(walk, self.plans, rules);
+        plans.retain(|(_, search)| search.success_group.is_none());
         if !plans.is_empty() && self.open_memory(walk.event)? {
             // The marks of private windows do not hold for the others, so they get a sighting of their own.
             let mut sightings = [None, None];

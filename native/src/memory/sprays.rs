@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::Value;
 use super::table::{Table, Terms, rate_count};
 use super::windows::{Row, Sighting, Window};
-use crate::event::{Event, Static};
+use crate::event::{Event, LOCAL_AGENT, Static};
 use crate::rules::counts::{Plan, Search};
 use crate::text::{constant, detach};
 
@@ -21,6 +21,9 @@ const MAX_FURTHER_USERS: usize = 27;
 const MIN_COLLEAGUES: usize = 2;
 /// Each source of a login has a window. A full memory drops those without a sign of a spray before any count.
 const ORDINARY_WORTH: f64 = 0.05;
+
+/// At a shared address, the last login before a run of failures belongs to it if the run ends within this time.
+const MAX_RUN_S: i64 = 60;
 
 /// The states of a user. Checkpoints store these texts.
 const FAILED_ONCE: &str = "1";
@@ -46,6 +49,30 @@ fn is_unreported(row: &Row) -> bool {
     matches!(get_state(row), PASSED | PASSED_THEN_FAILED)
 }
 
+/// Forget the ordinary logins of a shared address if `frequency` of its last `frequency` + 1 users have just failed.
+///
+/// Those logins would outnumber the spray at first, and pass for its successes later.
+fn forget_logins_before_run(window: &mut Window, frequency: usize, at: i64) {
+    let is_refused = |row: &Row| has_failed(row) || get_state(row) == PASSED_THEN_FAILED;
+    let (count, passed) = (window.rows.len(), window.rows.iter().filter(|row| !has_failed(row)).count());
+    let start = count.saturating_sub(frequency + 1);
+    if passed < frequency.max(count - passed)
+        || window.rows.range(start..).filter(|row| is_refused(row)).count() < frequency
+    {
+        return;
+    }
+    for index in 0..count {
+        let mut row = window.rows[0].clone();
+        window.remove(0);
+        if get_state(&row) == PASSED_THEN_FAILED {
+            row.1[1] = Some(constant(FAILED_ONCE));
+        }
+        if has_failed(&row) || index > start || (index == start && at.saturating_sub(row.0.at) <= MAX_RUN_S) {
+            window.push(row);
+        }
+    }
+}
+
 /// Enter the event. If the rule fires, give the event the guessed account and return the earlier events, newest first.
 pub fn count_attempt(
     table: &mut Table,
@@ -54,6 +81,9 @@ pub fn count_attempt(
     event: &mut Arc<Event>,
     is_success: bool,
 ) -> Option<Vec<Arc<Sighting>>> {
+    if search.crosses_agents && event.agent_id == LOCAL_AGENT && event.is_from_network() {
+        return None; // a rule without `<global_frequency/>` counts all these senders together
+    }
     let (key, user) = (search.make_key(&plan.topic, event)?, detach(&search.list_values(event).pop()??));
     let frequency = search.needed + 2;
     let mut window = match table.take(&key) {
@@ -90,10 +120,15 @@ pub fn count_attempt(
         Arc::get_mut(&mut sighting).expect("the sighting is new").log = Bytes::new();
     }
     window.push((sighting, vec![Some(user), Some(constant(state))]));
+    forget_logins_before_run(&mut window, frequency, event.read_at() as i64);
 
     let failed = window.rows.iter().filter(|row| has_failed(row)).count();
     let passed = window.rows.len() - failed;
-    let guessed = window.rows.iter().rposition(is_unreported).filter(|_| failed >= frequency && failed > passed);
+    // A count across agents leaves an account to the count of its own sender, if that is complete.
+    let count_beside =
+        |own: &Row| window.rows.iter().filter(|row| has_failed(row) && row.0.sender == own.0.sender).count();
+    let is_due = |row: &Row| is_unreported(row) && !(search.crosses_agents && count_beside(row) >= frequency);
+    let guessed = (failed >= frequency && failed > passed).then(|| window.rows.iter().rposition(is_due)).flatten();
     let earlier = guessed.map(|index| {
         let users = bstr::join(", ", window.rows.iter().rev().filter(|row| is_unreported(row)).map(get_user));
         let event = Arc::make_mut(event);
@@ -105,7 +140,7 @@ pub fn count_attempt(
         let sightings = window.rows.iter().rev().map(|row| row.0.clone());
         sightings.filter(|sighting| sighting.serial != serial && !sighting.log.is_empty()).collect()
     });
-    let is_office = failed < frequency && passed >= MIN_COLLEAGUES;
+    let is_office = !search.crosses_agents && failed < frequency && passed >= MIN_COLLEAGUES;
     if is_office && is_first_error && window.rows.iter().all(|row| get_state(row) != FAILED_OFTEN) {
         Arc::make_mut(event).add_internal("spray.excuse", constant("typing"));
     }

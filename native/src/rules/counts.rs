@@ -125,7 +125,8 @@ impl Plans {
             let topic = Topic::new(Kind::Window, &search.subject, qualifier);
             let index = *by_topic.entry(topic.clone()).or_insert_with(|| {
                 match search.window {
-                    _ if search.success_group.is_some() => {}
+                    // Across agents, the plan only makes the fact name its rules, which tell the outcome.
+                    _ if search.success_group.is_some() && !search.crosses_agents => {}
                     Some(window) => made.by_window.entry(window).or_default().push(made.plans.len()),
                     None => made.for_all_events.push(made.plans.len()),
                 }

@@ -124,6 +124,18 @@ class WindowPlan:
         return not self.tests or all(passes(test.check, event) for test in self.tests)
 
 
+def _forget_logins_before_run(users: dict[bytes, Attempts], frequency: int, at: int) -> None:
+    run, passed = list(users)[-frequency - 1 :], [user for user, item in users.items() if item.has_passed]
+    refused = {user for user, item in users.items() if item.failures and not item.is_reported}
+    if len(passed) < max(frequency, len(users) - len(passed)) or len(refused.intersection(run)) < frequency:
+        return
+    for user in passed:
+        if user in refused:
+            users[user].has_passed, users[user].failures = False, 1
+        elif user not in run or (user == run[0] and at - users[user].event.at > 60):
+            del users[user]
+
+
 class EarlierEvents:
     """The windows of all composite rules."""
 
@@ -248,6 +260,9 @@ class EarlierEvents:
         plan, at, frequency = self._plans[search], int(event.read_at), search.needed + 2
         if (key := plan.get_window_key(event)) is None or (name := plan.get_values(event)[0]) is None:
             return False
+        is_across = search.correlation.crosses_agents
+        if is_across and event.agent_id == LOCAL_AGENT and event.is_from_network():
+            return False
         users = self._attempts[key] = {
             user: item
             for user, item in self._attempts.get(key, {}).items()
@@ -264,17 +279,22 @@ class EarlierEvents:
             0 if is_success else own.failures + 1,
             own.has_passed or is_success,
         )
+        if all(item.has_passed for item in users.values()):
+            now.log = b""
+        is_first_error = not (own.is_reported or is_across) and 0 < own.failures <= 2 - own.has_passed
+        _forget_logins_before_run(users, frequency, at)
         failures = [item.failures for item in users.values() if not item.has_passed]
-        now.log, passed = now.log if failures else b"", len(users) - len(failures)
-        is_first_error = not own.is_reported and 0 < own.failures <= 2 - own.has_passed
+        passed = len(users) - len(failures)
         if is_first_error and len(failures) < frequency and passed >= 2 and max(failures, default=0) <= 2:
             add_internal_field(event, b"spray.excuse", b"typing")
         found = [item for item in reversed(users.values()) if item.has_passed and not item.is_reported]
-        if not found or len(failures) < frequency or len(failures) <= passed:
+        senders = [item.event.sender for item in users.values() if is_across and not item.has_passed]
+        due = next((item for item in found if senders.count(item.event.sender) < frequency), None)
+        if due is None or len(failures) < frequency or len(failures) <= passed:
             return False
-        event.static["dstuser"], found[0].is_reported = found[0].name, True
+        event.static["dstuser"], due.is_reported = due.name, True
         add_internal_field(event, b"spray.users", b", ".join(item.name for item in found))
-        users[found[0].name.lower()] = users.pop(found[0].name.lower())
+        users[due.name.lower()] = users.pop(due.name.lower())
         earlier = [
             item.event for item in reversed(users.values()) if item.event is not now and item.event.log
         ]

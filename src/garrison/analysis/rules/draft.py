@@ -187,11 +187,8 @@ def finalize_rule(draft: RuleDraft) -> None:
         problem = "<min_speed> compares two events, and no further values that differ"
         expected = 'use it with frequency="2", <if_matched_sid> or <if_matched_group>, and same_* options'
         report.error(rule.spot, problem, expected)
-    if rule.success_group and (rule.distinct != b"user" or rule.crosses_agents):
-        problem = "<success_group> counts the users of one sender"
-        report.error(
-            rule.spot, problem, "use it with <distinct>user</distinct>, and without <global_frequency/>"
-        )
+    if rule.success_group and rule.distinct != b"user":
+        report.error(rule.spot, "<success_group> counts users", "use it with <distinct>user</distinct>")
     _compile_pattern_conditions(draft)
     if rule.path.endswith(SILENCE_FILE_NAME):
         rule.conditions = list(map(_accept_plain_windows_values, rule.conditions))

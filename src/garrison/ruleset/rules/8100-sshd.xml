@@ -236,6 +236,11 @@
 
   <rule id="200123" level="10" frequency="6" timeframe="900">
     <if_sid>200104</if_sid>
+    <srcip negate="yes">10.0.0.0/8</srcip>
+    <srcip negate="yes">172.16.0.0/12</srcip>
+    <srcip negate="yes">192.168.0.0/16</srcip>
+    <srcip negate="yes">100.64.0.0/10</srcip>
+    <srcip negate="yes">fc00::/7</srcip>
     <if_matched_group>sshd,authentication_failed</if_matched_group>
     <same_srcip />
     <distinct>user</distinct>

@@ -16,6 +16,17 @@
     <description>Windows: all events of the security log.</description>
   </rule>
 
+  <rule id="203133" level="5">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4625$|^4768$|^4771$|^4776$</field>
+    <regex type="pcre2">(?i)"(?:sub)?status":"0x(?:c0000071|c0000224|17)"</regex>
+    <alias name="login.origin">win.eventdata.workstation, win.eventdata.packageName</alias>
+    <options>no_full_log</options>
+    <throttle timeframe="3600">dstuser, srcip?, win.system.computer?</throttle>
+    <description>Windows: the password of $(dstuser) is right, but has expired.</description>
+    <group>pci_dss_10.2.4,password_accepted,</group>
+  </rule>
+
   <rule id="203101" level="5">
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4625$</field>
@@ -190,6 +201,8 @@
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4768$|^4771$|^4776$</field>
     <field name="win.system.severityValue" type="pcre2">^AUDIT_FAILURE$</field>
+    <!-- Only event 4776 has these fields. A client may leave the first one empty. -->
+    <alias name="login.origin">win.eventdata.workstation, win.eventdata.packageName</alias>
     <options>no_full_log</options>
     <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
     <description>Windows: a domain login of $(win.eventdata.targetUserName) failed.</description>
@@ -325,10 +338,11 @@
 
   <rule id="203132" level="2">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="osmatch">^4768$|^6272$</field>
+    <field name="win.system.eventID" type="osmatch">^4768$|^4776$|^6272$</field>
     <field name="win.system.severityValue" type="osmatch">^AUDIT_SUCCESS$</field>
     <alias name="dstuser">srcuser</alias>
     <alias name="srcip">win.eventdata.callingStationID</alias>
+    <alias name="login.origin">win.eventdata.workstation, win.eventdata.packageName</alias>
     <options>no_full_log</options>
     <description>Windows: the password of $(dstuser) was accepted from $(srcip).</description>
     <group>password_accepted,</group>

@@ -422,7 +422,7 @@
     <description>ClamAV: $(signature) was found in $(file).</description>
     <info type="text">Somebody tests the scanner, or a mail filter scans spam.</info>
     <mitre><id>T1204.002</id></mitre>
-    <group>virus,pci_dss_5.1,nist_800_53_SI.3,</group>
+    <group>virus,queue_low,pci_dss_5.1,nist_800_53_SI.3,</group>
   </rule>
 
   <rule id="207102" level="5">

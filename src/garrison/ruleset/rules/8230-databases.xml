@@ -19,6 +19,7 @@
     <if_sid>202399, 202400</if_sid>
     <field name="message" type="pcre2">^(?:\w+ authentication failed for user|role ".{0,68}" (?:does not exist|is not permitted to log in))</field>
     <field name="severity" type="osmatch">^FATAL$</field>
+    <alias name="login.origin">srcip, location</alias>
     <options>no_ar</options>
     <throttle timeframe="3600" series="postgresql">dstuser</throttle>
     <description>PostgreSQL: a login of $(dstuser) failed.</description>
@@ -26,6 +27,16 @@
       <id>T1110.001</id>
     </mitre>
     <group>databases_login,authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="202422" level="2">
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">^connection authenticated: identity=".*" method=(?:scram-sha-256|md5|password|ldap|pam|radius) </field>
+    <field name="severity" type="osmatch">^LOG$</field>
+    <alias name="dstuser" pattern="identity=\x22+([^\x22]+)">message</alias>
+    <alias name="login.origin">srcip, location</alias>
+    <description>PostgreSQL: the password of $(dstuser) was accepted.</description>
+    <group>password_accepted,</group>
   </rule>
 
   <rule id="202402" level="5">

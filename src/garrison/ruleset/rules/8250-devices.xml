@@ -1011,6 +1011,7 @@
   <rule id="204411" level="5">
     <if_sid>204410</if_sid>
     <match>^authentication failure; </match>
+    <alias name="login.origin">hostname</alias>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Proxmox: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
@@ -1020,6 +1021,7 @@
   <rule id="204412" level="3">
     <if_sid>204410</if_sid>
     <match> auth for user '</match>
+    <alias name="login.origin">hostname</alias>
     <throttle timeframe="3600">dstuser, srcip?</throttle>
     <description>Proxmox: $(dstuser) logged in.</description>
     <mitre><id>T1078</id></mitre>

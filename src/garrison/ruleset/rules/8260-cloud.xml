@@ -264,12 +264,12 @@
     <description>Okta: all events.</description>
   </rule>
 
-  <!-- The Identity Engine also logs a wrong password as a factor. -->
+  <!-- The Identity Engine also logs a wrong password as a factor. The recovery of an account needs no password. -->
   <rule id="204234" level="5">
     <if_sid>204220</if_sid>
     <action type="osmatch">^user.authentication.auth_via_mfa$</action>
     <status>^FAILURE$</status>
-    <regex type="pcre2">"factor": ?"(?!PASSWORD)\w</regex>
+    <regex type="pcre2">^(?!.*"factorIntent": ?"\w*RECOVERY").*"factor": ?"(?!(?i)password)\w</regex>
     <alias name="dstuser">srcuser</alias>
     <throttle timeframe="3600">srcip, dstuser?</throttle>
     <description>Okta: the second factor of $(dstuser) failed or was declined.</description>

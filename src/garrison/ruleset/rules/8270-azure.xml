@@ -38,7 +38,7 @@
 
   <rule id="205003" level="5">
     <if_sid>205000, 204275</if_sid>
-    <field name="login.code" type="osmatch">^53000$|^53001$|^53002$|^53003$|^53004$|^53011$|^530032$|^530034$|^530035$|^50105$|^50131$|^BlockedByConditionalAccess</field>
+    <field name="login.code" type="osmatch">^53000$|^53001$|^53002$|^53003$|^53004$|^53011$|^530032$|^530034$|^530035$|^50105$|^50131$|^50005$|^50129$|^50155$|^53010$|^530003$|^530021$|^BlockedByConditionalAccess|^BlockedBySecurityDefaults$|^ConditionalAccessFailed$|^DeviceNotCompliant$|^DeviceNotDomainJoined$|^DevicePolicyError$|^DeviceIsNotWorkplaceJoined$|^DeviceAuthenticationFailed$|^ApplicationUsedIsNotAnApprovedApp$|^EntitlementGrantsNotFound$|^ProofUpBlockedDueToRisk$|^ProofUpBlockedDueToSecurityInfoAcr$</field>
     <throttle timeframe="3600">dstuser, status, srcip?</throttle>
     <description>Entra ID: a policy blocked the login of $(dstuser) from $(srcip).</description>
     <mitre><id>T1078.004</id></mitre>
@@ -72,7 +72,7 @@
 
   <rule id="205007" level="2">
     <if_sid>205000, 204275</if_sid>
-    <field name="login.code" type="osmatch">^50055$|^50072$|^50074$|^50076$|^50079$|^50125$|^50140$|^50144$|^50158$|^50203$|^65001$|^90094$|^90095$|^KmsiInterrupt$|^InvalidPasswordExpiredPassword$|^ExternalSecurityChallenge$|^UserStrongAuthClient|^UserStrongAuthEnroll</field>
+    <field name="login.code" type="osmatch">^50055$|^50072$|^50074$|^50076$|^50079$|^50125$|^50140$|^50144$|^50158$|^50203$|^65001$|^90094$|^90095$|^50127$|^50135$|^65004$|^BrokerAppNotInstalled$|^PasswordChangeCompromisedPassword$|^UserDeclinedConsent$|^DelegationDoesNotExist$|^InvalidPasswordExpiredOnPremPassword$|^PasswordResetRegistrationRequiredInterrupt$|^KmsiInterrupt$|^InvalidPasswordExpiredPassword$|^ExternalSecurityChallenge$|^UserStrongAuthClient|^UserStrongAuthEnroll</field>
     <description>Entra ID: the login of $(dstuser) was interrupted with the code $(login.code).</description>
     <group>password_accepted,</group>
   </rule>
@@ -80,7 +80,7 @@
   <!-- A session is missing or has expired, so nobody has tried a password. -->
   <rule id="205013" level="2">
     <if_sid>205000, 204275</if_sid>
-    <field name="login.code" type="osmatch">^16000$|^16001$|^50058$|^50078$|^50085$|^50089$|^50097$|^50132$|^50133$|^50139$|^50143$|^50173$|^50199$|^51006$|^70008$|^70043$|^70044$|^70045$|^70046$|^81010$|^81012$|^700082$|^700084$|^UserInformationNotProvided$|^UserStrongAuthExpired$|^FlowTokenExpired$|^DeviceAuthenticationRequired$|^FreshTokenNeeded$|^CmsiInterrupt$|^SsoArtifact|^ExpiredOrRevokedGrant</field>
+    <field name="login.code" type="osmatch">^16000$|^16001$|^50058$|^50078$|^50085$|^50089$|^50097$|^50132$|^50133$|^50139$|^50143$|^50173$|^50199$|^51006$|^70008$|^70043$|^70044$|^70045$|^70046$|^81010$|^81012$|^700082$|^700084$|^16002$|^160021$|^50061$|^50068$|^50070$|^50071$|^50136$|^50168$|^51005$|^54005$|^70016$|^70019$|^500133$|^BadTokenDueToSignInFrequency$|^ChromeBrowserSsoInterruptRequired$|^SessionMissingMsaOAuth2RefreshToken$|^ForceReauthDueToInsufficientAuth$|^DesktopSsoAuthTokenInvalid$|^DesktopSsoMismatchBetweenTokenUpnAndChosenUpn$|^UserInformationNotProvided$|^UserStrongAuthExpired$|^FlowTokenExpired$|^DeviceAuthenticationRequired$|^FreshTokenNeeded$|^CmsiInterrupt$|^SsoArtifact|^ExpiredOrRevokedGrant</field>
     <description>Entra ID: $(dstuser) must log in again, with the code $(login.code).</description>
   </rule>
 

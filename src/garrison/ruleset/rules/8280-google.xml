@@ -308,6 +308,7 @@
   <rule id="205319" level="2">
     <if_sid>205300, 205301</if_sid>
     <field name="events" type="pcre2">(?i)(?:^|ame":\t")login[_ ]?verification\b</field>
+    <regex type="pcre2" negate="yes">"is_second_factor"(?:, ?"boolValue")?: ?false|false, ?"name": ?"is_second_factor"</regex>
     <alias name="dstuser">srcuser</alias>
     <description>Google Workspace: the password of $(dstuser) was accepted from $(srcip).</description>
     <group>password_accepted,</group>

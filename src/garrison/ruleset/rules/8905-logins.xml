@@ -33,6 +33,11 @@
   </rule>
 
   <rule id="207000" level="10" frequency="5" timeframe="600">
+    <srcip negate="yes">10.0.0.0/8</srcip>
+    <srcip negate="yes">172.16.0.0/12</srcip>
+    <srcip negate="yes">192.168.0.0/16</srcip>
+    <srcip negate="yes">100.64.0.0/10</srcip>
+    <srcip negate="yes">fc00::/7</srcip>
     <if_matched_group>service_login_failed</if_matched_group>
     <same_srcip />
     <distinct>user</distinct>
@@ -79,8 +84,8 @@
     <srcip negate="yes">::1</srcip>
     <match negate="yes">^Accepted publickey |^Accepted gssapi|^Accepted hostbased </match>
     <user type="pcre2" negate="yes">(?i)\$$|^(?:anonymous(?: logon)?|ftp)$</user>
-    <if_matched_group>service_login_|password_accepted|sshd,authentication_failed</if_matched_group>
-    <success_group>service_login_accepted|password_accepted</success_group>
+    <if_matched_group>service_login_|password_accepted|sshd,authentication_failed|sshd,authentication_success</if_matched_group>
+    <success_group>service_login_accepted|password_accepted|sshd,authentication_success</success_group>
     <same_srcip />
     <distinct>user</distinct>
     <throttle timeframe="3600" series="login-success">srcip, dstuser?, dstip|devname|dvchost|win.system.computer?</throttle>
@@ -90,8 +95,28 @@
     <group>authentication_success,attack,pci_dss_11.4,nist_800_53_SI.4,foothold,password_found,queue_critical,</group>
   </rule>
 
-  <!-- It stands above the other counts of its series, so that an earlier brute force does not hide it. -->
-  <rule id="207004" level="11" frequency="5" timeframe="600">
+  <!-- Some logs lack a trustworthy address. Their rules set `login.origin`, which honest users may share with the spray. -->
+  <rule id="207007" level="12" frequency="5" timeframe="300">
+    <if_sid>202401, 202422, 203119, 203132, 203133, 204411, 204412</if_sid>
+    <field name="login.origin" type="pcre2">.</field>
+    <user type="pcre2" negate="yes">\$$</user>
+    <if_matched_group>service_login_|password_accepted|databases_login</if_matched_group>
+    <success_group>service_login_accepted|password_accepted</success_group>
+    <same_field>login.origin</same_field>
+    <distinct>user</distinct>
+    <options>no_ar</options>
+    <throttle timeframe="3600">login.origin, dstuser</throttle>
+    <description>The password of $(spray.users) was accepted during a password spray.</description>
+    <info type="text">A user or an application logs in while bots guess.</info>
+    <mitre><id>T1078</id><id>T1110.003</id></mitre>
+    <group>authentication_success,attack,pci_dss_11.4,nist_800_53_SI.4,password_found,queue_high,</group>
+  </rule>
+
+  <!--
+    It takes the private addresses from 207000 and 200123, so that each address needs one window.
+    It stands above the other counts of its series, so that an earlier brute force does not hide it.
+  -->
+  <rule id="207004" level="11" frequency="5" timeframe="900">
     <srcip>10.0.0.0/8</srcip>
     <srcip>172.16.0.0/12</srcip>
     <srcip>192.168.0.0/16</srcip>
@@ -101,7 +126,7 @@
     <same_srcip />
     <distinct>user</distinct>
     <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost|win.system.computer?, account_type?, login.series?</throttle>
-    <description>Password spraying from inside: logins of 5 users failed from $(srcip) within ten minutes.</description>
+    <description>Password spraying from inside: logins of 5 users failed from $(srcip) within 15 minutes.</description>
     <info type="text">Many users share one address, such as that of an office or of an application.</info>
     <mitre><id>T1110.003</id></mitre>
     <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,queue_high,</group>
