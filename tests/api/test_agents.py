@@ -10,6 +10,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from garrison.api.agents.items import build_agent_json, build_manager_row
 from garrison.api.route_table import build_all_routes
@@ -407,6 +408,8 @@ def test_active_response_is_sent_to_active_agents_and_other_ids_are_reported_as_
             "arguments": ["a b", "; rm -rf /"],
             "alert": {"data": {"srcip": "192.0.2.1"}},
         }
+        # A flooding host stays pending while its keepalive waits behind its events.
+        node.agents.statuses["001"] = replace(node.agents.statuses["001"], state="pending")
         some = await put(order, agents_list="000,001,009,777")
         assert some["data"]["affected_items"] == ["001"]
         assert failed(some) == {1701: ["777"], 1703: ["000"], 1707: ["009"]}

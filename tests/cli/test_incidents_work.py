@@ -46,7 +46,9 @@ async def test_the_commands_show_change_and_answer_an_incident_of_a_remote_clust
         node.cluster.answers["merge_incidents"] = node.cluster.answers["change_incidents"]
         for words in ("note 7 seen", "assign 7 --to wazuh", "reopen 7", "merge 8 --into 7"):
             assert "Incident 7: open" in await run(words)
-        assert "Confirm with --yes" in await run("respond 7 firewall-drop600", 1)
+        for name in ("firewall-drop600", "firewall-drop"):
+            assert "Confirm with --yes" in await run(f"respond 7 {name}", 1)
+        assert "no such response" in await run("respond 7 firewall-drop60", 1)
         for wrong in ("--address ''", "--address 'fe80::1%;id'", "--account=-l", "--host host2"):
             assert f"ERROR: {wrong[:6]}" in await run(f"respond 7 firewall-drop600 --yes {wrong}", 1)
         assert "another incident" in await run("merge 7 --into 7", 1)

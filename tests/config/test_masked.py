@@ -33,6 +33,9 @@ SECRET_SECTIONS = [
     "<command><extra_args>PLANTED</extra_args></command>",
     "<a>-----BEGIN PRIVATE KEY-----\nPLANTED\n-----END PRIVATE KEY-----</a>",
     "<!-- <a token='PLANTED'> --><!-- the old password was PLANTED -->",
+    '<labels><label key="dbPassword">PLANTED</label><label key="DBPASSWORD">PLANTED</label></labels>',
+    '<app accessToken="PLANTED"><clientSecret>PLANTED</clientSecret><sharedKey>PLANTED</sharedKey></app>',
+    '<add key="password" value="PLANTED"/><property name="api.key">PLANTED</property>',
 ]
 
 

@@ -137,7 +137,8 @@ def test_another_node_may_take_an_agent_whose_backlog_is_still_here(tmp_path: Pa
             await reset(old)
             await until(lambda: node.server.release_agent(WEB.id))
             assert node.count < len(LINES)
-        assert node.count == len(LINES)
+            assert node.server.count_draining_connections() == 1, "the node is not drained yet"
+        assert node.count == len(LINES) and not node.server.count_draining_connections()
 
     uvloop.run(play())
 

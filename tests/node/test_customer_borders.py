@@ -89,7 +89,9 @@ def test_the_one_hit_of_a_large_feed_goes_to_the_customer_that_had_the_host(
     assert [item["id"] for item in list_items(south, INCIDENTS)] == [told["id"]]
     assert list_items(north, "/x/v1/alerts", text="198.51.100.22") == list_items(north, INCIDENTS) == []
     assert provider.list_told("customers", "north") == []
-    assert provider.site.admin.get(f"{INCIDENTS}/{told['id']}/story")["data"]["responses"] == []
+    story = provider.site.admin.get(f"{INCIDENTS}/{told['id']}/story")["data"]
+    withheld = {gap["source"] for gap in story["gaps"] if "another owner" in gap["text"]}
+    assert story["responses"] == [] and withheld == {"responses", "vulnerabilities"}
 
 
 @pytest.mark.invariant
@@ -133,7 +135,7 @@ def test_the_work_on_an_incident_stays_with_its_customer_and_the_provider(provid
     assert [
         note["kind"] for note in east.get(f"{INCIDENTS}/{number}")["data"]["notes"] if note["author"]
     ] == ["owner"]
-    assert [len(list_items(api, INCIDENTS, text="unpaid")) for api in (admin, east)] == [1, 0]
+    assert [len(list_items(api, INCIDENTS, text="UNPAİD")) for api in (admin, east)] == [1, 0]
     east.put(INCIDENTS, json={"revisions": {str(number): 0}, "internal_note": "x"}, expect=403)
 
     provider.run("groups set East.1 --may-close no")
@@ -142,6 +144,8 @@ def test_the_work_on_an_incident_stays_with_its_customer_and_the_provider(provid
     )
     nodes.wait(lambda: change_incident(east, number, status="acknowledged"))
     nodes.wait(lambda: change_incident(admin, number, status="closed", verdict="benign"))
+    merge = {"revisions": {str(number): 0, str(number + 1): 0}, "target": number}
+    assert "Only the provider" in str(east.post(f"{INCIDENTS}/merge", json=merge, expect=403))
 
 
 @pytest.mark.invariant
@@ -172,3 +176,22 @@ def test_a_customers_search_alert_counts_by_address_and_pages_no_provider(provid
         assert search in console.get("/searches/alerts").text
     provider.run(f"notifications end-search-alert {search}")
     assert list_items(shop, "/x/v1/search-alerts") == []
+
+
+@pytest.mark.invariant
+def test_a_search_alert_counts_a_moved_host_from_its_move_on(provider: Provider) -> None:
+    nodes, admin = provider.site.nodes, provider.site.admin
+    (former, host), _ = provider.add_customer("former", "041"), provider.add_customer("present", "042")
+    send_events(nodes, "m1", host, *["1:/var/log/app:knocking"] * 4)
+    nodes.wait(lambda: len(list_items(former, "/x/v1/events", text="knocking")) == 4)
+    move(nodes, host.id, "present")
+    send_events(nodes, "m1", host, *["1:/var/log/app:knocking"] * 3)
+    sent_at = time.time()
+    search = admin.post("/x/v1/searches", json={"name": "n", "query": "kind=events&text=knocking"})["data"][
+        "id"
+    ]
+    nodes.wait(lambda: time.time() > sent_at + SETTLE_S + 1)
+    admin.put(f"/x/v1/searches/{search}/alert", json={"title": "Knocks", "count": 3, "severity": "critical"})
+    assert "Knocks (count: 3)" in provider.wait_until_told("customers", "present")["title"]
+    nodes.wait(lambda: "its earlier matches do not count" in str(list_items(admin, "/x/v1/search-alerts")))
+    assert list_items(former, "/x/v1/alerts", text="Knocks") == []

@@ -159,7 +159,9 @@ def test_rules_and_searches_take_both_forms_of_a_name_with_blanks(tmp_path: Path
             assert get_field_texts(alert, "data.win.eventdata.threatName") == ["Sample"]
         api = client_of(nodes, "m1", first_password(home))
         for path, name in product(("/x/v1/alerts", "/x/v1/events"), names):
-            search = partial(api.get, path, q=f"data.win.eventdata.{name}=sample")
+            field = f"data.win.eventdata.{name}"
+            search = partial(api.get, path, q=f"{field}=sample", sort=field, columns=field)
             nodes.wait(lambda search=search: len(rows(search())) == 2, what=path)  # type: ignore[misc]
-            groups = api.get(f"{path}/count", q="location=EventChannel", by="data.win.eventdata.threatName")
+            assert str(search()["data"]["columns"][field]).count("Sample") == 2
+            groups = api.get(f"{path}/count", q="location=EventChannel", by=field)
             assert [group["values"] for group in groups["data"]["groups"]] == [["Sample"]]

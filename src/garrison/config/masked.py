@@ -43,8 +43,8 @@ def _walk(element: XmlElement) -> Iterator[XmlElement]:
 
 
 def _mask_element(element: XmlElement, *, is_inside_secret: bool = False) -> XmlElement:
-    name = element.attributes.get("key", "") if element.name == "label" else element.name
-    is_hidden = is_inside_secret or is_secret(name)
+    names = (element.name, element.attributes.get("key", ""), element.attributes.get("name", ""))
+    is_hidden = is_inside_secret or any(map(is_secret, names))
     return replace(
         element,
         text=MASK if is_hidden and element.text else redact_value(element.name, element.text),

@@ -53,8 +53,10 @@ _OPTION = re.compile(r"\s*([a-z_]{1,40}\.[a-z0-9_]{1,80})\s*=\s*(.*?)\s*")
 _SECRET_NAME = re.compile(
     r"(?:.*[_.-])?(?:key|password|passwd|pass|passphrase|secret|secret_value|apikey|token|hook_url|credentials"
     r"|authorization|headers?|connection_string)"
+    r"|.*(?:pass_?word|passwd|secret|token)"
     r"|options"  # free text for an integration script, where sites keep tokens
 )
+_CAMEL_HUMP = re.compile("(?<=[a-z0-9])(?=[A-Z])")
 _IN_WORD = r'(?:(?!-->)[^\s"<])'
 _URL = re.compile(rf"://({_IN_WORD}+)")
 _WHOLE_URL = re.compile(rf"\s*[\w+.-]{{1,40}}://{_IN_WORD}*\s*")
@@ -98,7 +100,8 @@ def is_secret(path: str) -> bool:
 
     `path` may be a bare option name.
     """
-    name = re.sub(r"\[[^/]*\]$", "", path).rsplit("/", 1)[-1].lower()
+    name = re.sub(r"\[[^/]*\]$", "", path).rsplit("/", 1)[-1]
+    name = _CAMEL_HUMP.sub("_", name).lower()
     if "@" in name:  # an attribute; the `key` of a label is no secret
         name = name.rsplit("@", 1)[-1]
         return name != "key" and _SECRET_NAME.fullmatch(name) is not None

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from garrison.console.visit import FormFields
+from garrison.core.windows_values import join_field_name
 
 MAX_ADDED_COLUMNS = 6
 """Columns for fields that the page does not declare. The list says so when it leaves further ones out."""
@@ -57,7 +58,11 @@ def choose_columns(
     names = list(dict.fromkeys(filter(None, map(str.strip, query.get_all("column")))))
     known = {column.name for column in declared}
     others = [name for name in names if name not in known]
-    added = [name for name in others if takes_any_field and len(name) <= 128 and FIELD_NAME.fullmatch(name)]
+    added = [
+        name
+        for name in others
+        if takes_any_field and len(name) <= 128 and FIELD_NAME.fullmatch(join_field_name(name))
+    ]
     added = added[:MAX_ADDED_COLUMNS]
     offered = [*declared[:-1], *map(Column, added), declared[-1]]
     return ColumnChoice(

@@ -99,3 +99,8 @@ def locate_values(win: Any) -> Iterator[tuple[Any, Any]]:
                 objects.append(value)
             elif isinstance(value, str) and (name != "message" or members is not win.get("system")):
                 yield members, name
+
+
+def join_field_name(field: str) -> str:
+    """Return the name under which searches know a field: `threat Name` of the event's data is `threatName`."""
+    return field.replace(" ", "") if field.startswith(EVENT_DATA) else field

@@ -12,6 +12,7 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct
 
 from garrison.core.severity import SEVERITIES, Severity
+from garrison.core.text import fold_case
 
 MAX_LEVEL = 16
 """A higher level of a rule counts as this one."""
@@ -187,9 +188,9 @@ class Activity(Struct, kw_only=True, omit_defaults=True, gc=False):
 
     def has_host(self, name: str) -> bool:
         """Return True for the agent's name, and for a computer's name in any letter case, with or without its domain."""
-        computers = map(str.lower, self.computers)
+        computers = map(fold_case, self.computers)
         return name == self.host.name or any(
-            name.lower() in (full, full.partition(".")[0]) for full in computers
+            fold_case(name) in (full, full.partition(".")[0]) for full in computers
         )
 
     @property

@@ -170,9 +170,8 @@ class LookBacks:
             self._search_files, name, head.customer, () if is_resumed else additions, plan
         )
         if head.dropped_revision > after:
-            notes.append(
-                "the feed changed faster than the look backs ran, so some new values were not searched"
-            )
+            cause = "too often while a node was unread" if is_resumed else "faster than the look backs ran"
+            notes.append(f"the feed changed {cause}, so some new values were not searched")
         hits = [*(hit for report in result.reports.values() for hit in report.hits), *file_hits]
         at, identity = deps.clock.now().timestamp(), (name, head.created, plan.revision)
         alerts, rest = await asyncio.to_thread(self._build_alerts, identity, hits, at)

@@ -170,8 +170,9 @@ class AgentHandover:
         return True
 
     def count_draining_connections(self) -> int:
-        """Return the number of connections that are still being drained after their agents were asked to leave."""
-        return len(self._draining)
+        """Return the number of connections whose agents were asked to leave or have left, and which are still read."""
+        waiting = self._intake.read_ahead.list_unprocessed_connections()
+        return len(self._draining) + sum(not peer.is_open and peer not in self._draining for peer in waiting)
 
     def try_release_agent(self, agent_id: str) -> bool:
         """Release an agent so that another node may serve it, and return True.

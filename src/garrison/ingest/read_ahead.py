@@ -108,6 +108,10 @@ class ReadAhead:
         """Return True while data of the connection waits here."""
         return peer in self._backlogs and bool(self._backlogs[peer].chunks)
 
+    def list_unprocessed_connections(self) -> list[Peer]:
+        """Return the connections with waiting data. Their sockets may have ended."""
+        return [peer for peer, backlog in self._backlogs.items() if backlog.has_data]
+
     def pop_chunk(self, peer: Peer) -> bytes:
         """Remove and return the oldest data of the connection."""
         backlog = self._backlogs[peer]

@@ -36,6 +36,7 @@ from garrison.cluster.rpc.agents import (
     ScanAgents,
     ShowAgentTraffic,
 )
+from garrison.cluster.rpc.blocks import OrderBlock
 from garrison.config.settings import redact_json
 from garrison.core.batches import batched
 from garrison.core.decoding import load_json
@@ -129,8 +130,10 @@ async def send_command_to_active_agents(
     """
     active = []
     scanned_node = all_agent_rows(api)[0].status.node if isinstance(command, ScanAgents) else None
+    # A flooding host is pending while its keepalive waits behind its backlog, and it may need a response most.
+    states = ("active", "pending") if isinstance(command, OrderResponse | OrderBlock) else ("active",)
     for row in rows:
-        if row.state == "active" and (not row.is_manager or row.status.node == scanned_node):
+        if row.state in states and (not row.is_manager or row.status.node == scanned_node):
             active.append(row.agent.id)
         else:
             failures.add(row.agent.id, row.unreachable_code)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import re
 from datetime import datetime
 from typing import Annotated
 
@@ -14,6 +15,7 @@ from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import Parameter
 from garrison.core.agent_scope import AgentScope
 from garrison.core.times import parse_time
+from garrison.core.windows_values import EVENT_DATA
 from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_condition_nested_too_deep
 from garrison.history.segments import Kind
 from garrison.query import list_filter
@@ -21,9 +23,11 @@ from garrison.query.checks import parse_record_query
 from garrison.query.syntax import FIELD, SEARCH, Condition
 
 TEXT = formats.make_value_format("text", r"[^\x00]+", 1024)
-FIELDS = formats.make_value_format("fields", rf"{FIELD}(?:,{FIELD}){{0,{MAX_FIELDS - 1}}}", 256)
-COLUMNS = formats.make_value_format("fields", rf"{FIELD}(?:,{FIELD}){{0,31}}", 2048)
-ORDER = formats.make_value_format("order", rf"-?{FIELD}", 256)
+_NAME = rf"(?:{re.escape(EVENT_DATA)}{FIELD}(?: [A-Za-z0-9_]+)+|{FIELD})"
+"""Windows has names with blanks, such as `threat Name`. A search takes them without their blanks."""
+FIELDS = formats.make_value_format("fields", rf"{_NAME}(?:,{_NAME}){{0,{MAX_FIELDS - 1}}}", 256)
+COLUMNS = formats.make_value_format("fields", rf"{_NAME}(?:,{_NAME}){{0,31}}", 2048)
+ORDER = formats.make_value_format("order", rf"-?{_NAME}", 256)
 LAST_DAY = "24h"
 MAX_LEVEL = 16
 """The highest rule level that Wazuh's rule language allows."""

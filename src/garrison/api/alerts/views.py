@@ -94,7 +94,7 @@ async def search_records(
     wait_for_complete: _Wait = False,
 ) -> RecordPage:
     """Return one page of the matching alerts or events from all nodes."""
-    sort = "" if sort == "-timestamp" else sort
+    sort = "" if sort == "-timestamp" else sort.replace(" ", "")
     if sort and offset + limit > MAX_SORTED_HITS:
         raise build_api_error(2003, f"offset: sorted pages end at {MAX_SORTED_HITS} {kind}; add a filter")
     if offset + limit > MAX_HITS:
@@ -113,7 +113,7 @@ async def search_records(
             alert_filter, [sort.lstrip("-")] if sort and items else [], items
         ),
         columns={
-            field: [list(get_field_texts(item, field)) for item in items]
+            field: [list(get_field_texts(item, field.replace(" ", ""))) for item in items]
             for field in columns.split(",")
             if field
         },
@@ -132,7 +132,7 @@ async def count_values(
 ) -> CountTable:
     """Return the most frequent values of the requested fields among the matching alerts or events."""
     search, alert_filter = await _begin_search(call, api, kind, period, filters)
-    return await count_top_values(search, alert_filter, tuple(by.split(",")), limit)
+    return await count_top_values(search, alert_filter, tuple(by.replace(" ", "").split(",")), limit)
 
 
 async def export_records(

@@ -374,9 +374,22 @@ class StoryReader:
         changes.sort(key=lambda change: (change.subject in ("files", "packages"), change.at))
         self._entries += changes[:MAX_CHANGES]
 
+    def _leave_out_moved_hosts(self, source: Source, hosts: Sequence[Host]) -> list[Host]:
+        """Return the hosts that the incident's customer still has, because the present of the others is not its own."""
+        agents, customer = self._api.agents, self._incident.customer
+        moved = [
+            host
+            for host in hosts
+            if (entry := agents.get_agent(host.agent_id))
+            and customer not in ("", find_customer(agents.get_group_settings(), entry.groups))
+        ]
+        if moved:
+            self._add_gap(source, "missing", "These hosts have another owner now.", moved)
+        return [host for host in hosts if host not in moved]
+
     async def _read_vulnerabilities(self) -> None:
         permitted = self._select_permitted_hosts("vulnerabilities", INVENTORY_READ, self._hosts)
-        if not permitted:
+        if not (permitted := self._leave_out_moved_hosts("vulnerabilities", permitted)):
             return
         hosts = {number: host for host in permitted if (number := self._find_host_number(host)) is not None}
         judged = await call_local_node(self._api, ListExposedHosts(FindingFilter(agents=list(hosts))))
@@ -411,19 +424,10 @@ class StoryReader:
             entry = self._api.agents.get_agent(host.agent_id)
             return host.agent_id != MANAGER_ID and not (entry and entry.source)
 
-        def has_other_customer(host: Host) -> bool:
-            entry, settings = self._api.agents.get_agent(host.agent_id), self._api.agents.get_group_settings()
-            return entry is not None and self._incident.customer not in (
-                "",
-                find_customer(settings, entry.groups),
-            )
-
         agents = list(filter(runs_agent, self._all_hosts))
         if others := [host for host in self._all_hosts if not runs_agent(host)]:
             self._add_gap("responses", "missing", "Only agents run responses.", others)
-        if moved := list(filter(has_other_customer, agents)):
-            self._add_gap("responses", "missing", "These hosts have another owner now.", moved)
-            agents = [host for host in agents if host not in moved]
+        agents = self._leave_out_moved_hosts("responses", agents)
         if not (hosts := self._select_permitted_hosts("responses", "active-response:command", agents)):
             return
         configured = await call_local_node(self._api, ListResponses())

@@ -254,6 +254,14 @@ async def _require_customer_rules(
 )
 async def merge_incidents(call: Call, api: Api, body: Merge) -> Listed[WorkItem]:
     """Move the activities and notes of incidents into one of them."""
+    if not _is_provider(call) and not all(
+        item.may_close for item in api.agents.get_group_settings().values()
+    ):
+        call.rights.require_permission_on_any_resource(UPDATE)
+        target = await fetch_incident(call, api, body.target)
+        # A closed target could stay closed, with the verdict of another incident. An open one has no verdict.
+        if target.work.status == "closed" and not _may_close(call, api, target.incident):
+            raise build_api_error(INCIDENT_FORBIDDEN, f"Only the provider may close incident {body.target}.")
     return await _run_change(MergeIncidents, call, api, body)
 
 

@@ -21,11 +21,12 @@ from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import Parameter, parse_query_parameters
 from garrison.api.ports import Api
 from garrison.api.searches.store import UserSearches
+from garrison.core.agent_scope import AgentPeriod
 from garrison.core.log import printable
 from garrison.history.search.merge import merge_value_counts
-from garrison.history.search.messages import MAX_FIELDS, AlertFilter, CountedValues, CountValues, ValueCount
+from garrison.history.search.messages import MAX_FIELDS, AlertFilter, CountedValues, CountValues
 from garrison.registry.group_settings import find_customer
-from garrison.registry.memberships import find_tenure, list_memberships, list_tenures
+from garrison.registry.memberships import Tenures, find_tenure, list_memberships, list_tenures
 from garrison.web.answers.notifications import SearchAlert
 
 LOCATION = "garrison-search"
@@ -68,6 +69,15 @@ class Counted(NamedTuple):
     partial_nodes: set[str]
 
 
+class _Row(NamedTuple):
+    """The matches of one host. If it has left the customer of the first one, `moved_ms` is its last move."""
+
+    group: Group
+    agent_id: str
+    matches: int
+    moved_ms: int
+
+
 def find_owner_rights(security: Security, owner: UserSearches, now: float) -> Rights | None:
     """Return the present rights of a local user or named token; None for any other owner."""
     user, token = security.users.get(owner.owner_id), security.tokens.get(owner.owner_id)
@@ -90,7 +100,7 @@ def parse_saved_query(query: str, at: datetime) -> Question:
             1307, f"an alert cannot keep the part {printable(min(unknown), 60)} of this search"
         )
     values = parse_query_parameters(_PARAMETERS, pairs)
-    by = tuple(dict.fromkeys(filter(None, values.pop("by").split(","))))
+    by = tuple(dict.fromkeys(filter(None, values.pop("by").replace(" ", "").split(","))))
     if len({*by, "agent.id"}) > MAX_FIELDS:
         raise build_api_error(1307, f"an alert counts by at most {MAX_FIELDS - 1} fields beside agent.id")
     parse_query(values["q"])  # alone first, so that it cannot close the bracket
@@ -107,26 +117,51 @@ async def count_matches(
     wanted = replace(question.wanted, since=until - alert.period_s, until=until - 0.001)
     wanted = wanted.restrict(await find_scope(rights, api, ("agent:read", RAISE)))
     fields, result = tuple(dict.fromkeys((*question.by, "agent.id"))), Counted({}, [], set())
-    for _ in range(MAX_ROUNDS):
+
+    async def read_rows(selected: AlertFilter) -> tuple[list[_Row], bool]:
+        """Return the matches of each host that is still registered, and whether none are cut."""
         cluster = build_cluster_search(api, question.node)
         replies = (
-            await cluster.search_all_nodes(CountValues(filter=wanted, by=fields), CountedValues)
+            await cluster.search_all_nodes(CountValues(filter=selected, by=fields), CountedValues)
         ).values()
         result.gaps.extend(cluster.list_errors())
         result.partial_nodes.update(node for node, outcome in cluster.outcomes.items() if outcome.fault)
-        counts, rows = defaultdict[Group, Counter[str]](Counter), Counter[str]()
+        rows = []
         for row in merge_value_counts(row for reply in replies for row in reply.groups):
             agent_id = row.values[fields.index("agent.id")]
-            if (customer := _find_customer(api, agent_id, row)) is not None:
-                counts[Group(customer, row.values[: len(question.by)])][agent_id] = row.count
-                rows[customer] += 1
+            if (tenures := _list_tenures(api, agent_id)) is not None:
+                tenure = find_tenure(tenures, row.first_ms / 1000)
+                moved_ms = max(item.until_ms for item in tenures if item.has_ended) if tenure.has_ended else 0
+                rows.append(
+                    _Row(
+                        Group(tenure.customer, row.values[: len(question.by)]), agent_id, row.count, moved_ms
+                    )
+                )
+        return rows, all(reply.is_exact and not reply.has_more for reply in replies)
+
+    for _ in range(MAX_ROUNDS):
+        found, is_whole = await read_rows(wanted)
+        if moves := {row.agent_id: row.moved_ms for row in found if row.moved_ms}:
+            later, is_later_whole = await read_rows(_select_since_moves(wanted, moves))
+            found, is_whole = found + later, is_whole and is_later_whole
+        counts, rows, former = defaultdict[Group, Counter[str]](Counter), Counter[str](), Counter[Group]()
+        for row in found:
+            if row.moved_ms:  # an alert on this host would reach its new customer
+                former[row.group] += row.matches
+            else:
+                counts[row.group][row.agent_id] = row.matches
+                rows[row.group.customer] += 1
+        if any(
+            0 < alert.count - counts.get(group, Counter()).total() <= more for group, more in former.items()
+        ):
+            result.gaps.append("a host changed its customer, and its earlier matches do not count")
         for group, hosts in counts.items():
             if hosts.total() >= alert.count:
                 if not question.by or any(group.values):
                     result.reached[group] = hosts
                 elif not any(any(other.values) for other in counts):
                     result.gaps.append(f"no match has a value in {', '.join(question.by)}")
-        if all(reply.is_exact and not reply.has_more for reply in replies):
+        if is_whole:
             return result
         left_out = {group.customer for group in result.reached if not question.by}
         if left_out.isdisjoint(rows):
@@ -144,12 +179,22 @@ def _leave_out(api: Api, wanted: AlertFilter, customers: set[str]) -> AlertFilte
     return replace(wanted, readable=tuple(item for item in ids if owners.get(item, "") not in customers))
 
 
-def _find_customer(api: Api, agent_id: str, row: ValueCount) -> str | None:
-    """Return the customer of a host's matches; None if the host is gone, or had another one since the first."""
+def _select_since_moves(wanted: AlertFilter, moves: dict[str, int]) -> AlertFilter:
+    """Return the part of `wanted` that has these hosts from their move on."""
+    always = moves.keys() if wanted.readable is None else moves.keys() & wanted.readable
+    periods = (
+        replace(period, since_ms=max(period.since_ms, moves[period.agent_id]))
+        for period in (*wanted.periods, *(AgentPeriod(agent_id, 0) for agent_id in always))
+        if period.agent_id in moves and period.until_ms > moves[period.agent_id]
+    )
+    return replace(wanted, readable=(), periods=tuple(periods))
+
+
+def _list_tenures(api: Api, agent_id: str) -> Tenures | None:
+    """Return the customers that a host has had; None if it is gone."""
     if agent_id == MANAGER_ID:
-        return ""
+        return ()
     if (agent := api.agents.get_agent(agent_id)) is None:
         return None
     past = list_memberships(agent, api.agents.get_pasts().get(agent_id, ()))
-    tenure = find_tenure(list_tenures(past, api.agents.get_group_settings()), row.first_ms / 1000)
-    return None if tenure.has_ended else tenure.customer
+    return list_tenures(past, api.agents.get_group_settings())

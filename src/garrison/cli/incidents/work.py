@@ -428,7 +428,11 @@ def _respond(options: argparse.Namespace) -> int:
         else:
             print_table(("response", "needs"), ((item.name, item.needs) for item in story.responses))
         return 0
-    if (response := responses.get(options.response)) is None:
+    timed = [
+        item for item in story.responses if re.fullmatch(rf"{re.escape(options.response)}[0-9]+", item.name)
+    ]
+    is_plain_name = len(timed) == 1 and not options.response[-1:].isdigit()
+    if (response := responses.get(options.response, timed[0] if is_plain_name else None)) is None:
         raise Refused(f"this incident offers no such response; it offers {', '.join(responses) or 'none'}")
     if not story.incident.may_update:
         raise Refused("you may not change this incident, so the response cannot be noted in it")

@@ -29,6 +29,7 @@ from garrison.console.columns import FIELD_NAME
 from garrison.console.entities import TextPiece, split_field_value, split_text
 from garrison.console.languages import N_
 from garrison.console.marks import format_place
+from garrison.core.windows_values import join_field_name
 
 MAX_SHOWN_FIELDS = 100
 """Further fields of an alert appear only in its JSON."""
@@ -368,14 +369,14 @@ def _iter_fields(alert: Mapping[str, Any]) -> Iterator[AlertField]:
             is_searchable = (
                 is_single
                 and name not in ("node", "timestamp")
-                and FIELD_NAME.fullmatch(name)
+                and FIELD_NAME.fullmatch(join_field_name(name))
                 and len(text) <= MAX_CONDITION_CHARS
                 and "\0" not in text
             )
             yield AlertField(
                 reveal_direction_marks(truncate_text(name, MAX_FIELD_CHARS)),
                 split_shown_value(name, text),
-                build_equality_query(name, text) if is_searchable else "",
+                build_equality_query(join_field_name(name), text) if is_searchable else "",
             )
 
 

@@ -46,7 +46,13 @@ async def show_new_block(visit: Visit, refusal: ApiFault | None = None) -> Page:
     fields = visit.form if refusal else visit.query
     search = {"search": fields["hosts"]} if fields["hosts"] else {}
     hosts = await visit.get(
-        "/agents", status="active", q="id!=000", select="name", sort="name", limit=MAX_OFFERED_HOSTS, **search
+        "/agents",
+        status="active,pending",
+        q="id!=000",
+        select="name",
+        sort="name",
+        limit=MAX_OFFERED_HOSTS,
+        **search,
     )
     values = {"hosts": hosts, "fields": fields, "timeouts": list(READY_BLOCKS), "refusal": refusal}
     return Page("blocks/new.html", values, 400 if refusal else 200)

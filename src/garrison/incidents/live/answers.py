@@ -182,8 +182,8 @@ def _matches(case: Case, request: ListIncidents) -> bool:
 
 
 def _matches_internal_note(case: Case, request: ListIncidents) -> bool:
-    text = request.text.strip().lower()
-    has_text = bool(text) and any(text in note.internal_text.lower() for note in case.notes)
+    text = fold_case(request.text.strip())
+    has_text = bool(text) and any(text in fold_case(note.internal_text) for note in case.notes)
     return has_text and _matches(case, replace(request, text=""))
 
 

@@ -54,7 +54,12 @@ class Chain:
 def build_chain(incident: DetailItem) -> Chain:
     """Return the chain of an incident. Routine counts only if there is nothing else."""
     activities = [item for item in incident.activities if not item.is_routine] or incident.activities
-    by_host: dict[tuple[str, str], list[ActivityItem]] = {}
+    # An earlier trifle, such as the restart of an agent, must not put its host first.
+    by_host: dict[tuple[str, str], list[ActivityItem]] = {
+        (item.host.id, item.host.name): []
+        for item in activities
+        if item.level >= MIN_STEP_LEVEL or item.outcome
+    }
     for item in activities:
         by_host.setdefault((item.host.id, item.host.name), []).append(item)
     entry = _find_entry(activities)
