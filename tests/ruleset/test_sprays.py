@@ -195,8 +195,17 @@ def test_an_expired_password_of_windows_is_a_right_one(event: int, status: str) 
     def expired(user: str, _: int = 0) -> str:
         return windows(event, "Security", TargetUserName=user, IpAddress=SOURCE, Status=status)
 
-    check_break_in(starter_program(), [expired("cem"), *spray(windows_login)])
+    for agents in (1, 7) if event == 4625 else (1,):
+        check_break_in(starter_program(), [expired("cem"), *spray(windows_login)], agents)
     assert list_queue(starter_program(), [*spray(expired, 12), windows_login("user0", 0)]) == []
+
+
+@pytest.mark.parametrize("every_s", [1, 15, 90])
+def test_a_spray_that_begins_with_five_successes_names_them_all(every_s: int) -> None:
+    found = [f"found{number}" for number in range(5)]
+    logs = [*(graph(user, 0) for user in found), *spray(graph, 12)]
+    first = list_queue(starter_program(), logs, every_s=every_s)[0]
+    assert sorted(item.subject for item in first.activities if item.subject) == found
 
 
 def test_a_slow_spray_from_inside_is_high() -> None:

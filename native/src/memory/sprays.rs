@@ -1,7 +1,7 @@
 //! The rule option `<success_group>`, which finds the accounts whose password a spray has guessed.
 //!
-//! The window has one row for each user: the name and a state. A right password ends the user's failures, and no later
-//! failure takes it back. So the order of the attempts does not matter. The rule enters each event while it tests it,
+//! The window has one row for each user: the name and a state. A right password ends the user's failures, and only a
+//! run of failures at a shared address takes it back. The rule enters each event while it tests it,
 //! because only its parent tells the outcome. Source: docs/writing-rules.md.
 
 use std::sync::Arc;
@@ -22,8 +22,8 @@ const MIN_COLLEAGUES: usize = 2;
 /// Each source of a login has a window. A full memory drops those without a sign of a spray before any count.
 const ORDINARY_WORTH: f64 = 0.05;
 
-/// At a shared address, the last login before a run of failures belongs to it if the run ends within this time.
-const MAX_RUN_S: i64 = 60;
+/// Only a longer pause separates ordinary logins from a run of failures. It must also be longer than the run.
+const MIN_PAUSE_S: i64 = 60;
 
 /// The states of a user. Checkpoints store these texts.
 const FAILED_ONCE: &str = "1";
@@ -61,13 +61,21 @@ fn forget_logins_before_run(window: &mut Window, frequency: usize, at: i64) {
     {
         return;
     }
+    let failures = window.rows.range(start..).filter(|row| has_failed(row));
+    let mut next_at = failures.map(|row| row.0.at).min().unwrap_or(at);
+    let pause_s = MIN_PAUSE_S.max(at.saturating_sub(next_at));
+    let precedes_pause = |row: &Row| {
+        get_state(row) != PASSED_THEN_FAILED
+            && std::mem::replace(&mut next_at, row.0.at).saturating_sub(row.0.at) > pause_s
+    };
+    let last_ordinary = window.rows.range(..=start).rposition(precedes_pause);
     for index in 0..count {
         let mut row = window.rows[0].clone();
         window.remove(0);
         if get_state(&row) == PASSED_THEN_FAILED {
             row.1[1] = Some(constant(FAILED_ONCE));
         }
-        if has_failed(&row) || index > start || (index == start && at.saturating_sub(row.0.at) <= MAX_RUN_S) {
+        if has_failed(&row) || last_ordinary.is_none_or(|last| index > last) {
             window.push(row);
         }
     }

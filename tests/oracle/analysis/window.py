@@ -129,10 +129,18 @@ def _forget_logins_before_run(users: dict[bytes, Attempts], frequency: int, at: 
     refused = {user for user, item in users.items() if item.failures and not item.is_reported}
     if len(passed) < max(frequency, len(users) - len(passed)) or len(refused.intersection(run)) < frequency:
         return
+    next_at = min((users[user].event.at for user in run if user not in passed), default=at)
+    pause_s, ordinary = max(60, at - next_at), list(users)[: len(users) - len(run) + 1]
+    while ordinary:
+        if not (ordinary[-1] in passed and ordinary[-1] in refused):
+            if next_at - users[ordinary[-1]].event.at > pause_s:
+                break
+            next_at = users[ordinary[-1]].event.at
+        ordinary.pop()
     for user in passed:
         if user in refused:
             users[user].has_passed, users[user].failures = False, 1
-        elif user not in run or (user == run[0] and at - users[user].event.at > 60):
+        elif user in ordinary:
             del users[user]
 
 

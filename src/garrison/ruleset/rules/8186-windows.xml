@@ -24,7 +24,7 @@
     <options>no_full_log</options>
     <throttle timeframe="3600">dstuser, srcip?, win.system.computer?</throttle>
     <description>Windows: the password of $(dstuser) is right, but has expired.</description>
-    <group>pci_dss_10.2.4,password_accepted,</group>
+    <group>pci_dss_10.2.4,password_accepted,windows_password_expired,</group>
   </rule>
 
   <rule id="203101" level="5">

@@ -129,13 +129,13 @@
 
   <!-- Rule 207003 finds the sprays that one agent sees. This one takes only logins that the master gets anyway. -->
   <rule id="204918" level="12" frequency="5" timeframe="900">
-    <if_sid>200101, 200103, 200104, 203101, 203104</if_sid>
+    <if_sid>200101, 200103, 200104, 203101, 203104, 203133</if_sid>
     <regex type="pcre2">^(?:Accepted|Failed) (?:password|keyboard-interactive)|^error: PAM: |"eventID":"4625"|"logonType":"10"|"authenticationPackageName":"NTLM"</regex>
     <srcip negate="yes">127.0.0.0/8</srcip>
     <srcip negate="yes">::1</srcip>
     <user type="pcre2" negate="yes">\$$|^ANONYMOUS LOGON$</user>
-    <if_matched_group>sshd,authentication_|windows_login_failed|windows_security,service_login_accepted</if_matched_group>
-    <success_group>authentication_success</success_group>
+    <if_matched_group>sshd,authentication_|windows_login_failed|windows_password_expired|windows_security,service_login_accepted</if_matched_group>
+    <success_group>authentication_success|password_accepted</success_group>
     <same_srcip />
     <distinct>user</distinct>
     <global_frequency />
