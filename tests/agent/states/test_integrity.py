@@ -330,3 +330,23 @@ async def test_a_changed_key_file_has_no_diff_unless_the_site_asks(tmp_path: Pat
         events = [event["data"] for event in await lab.take("event", len(texts))]
     shown = {Path(event["path"]).name for event in events if "content_changes" in event}
     assert shown == set(texts if more else public)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a link to another user")
+@pytest.mark.parametrize("follows", ["yes", "no"])
+@played
+async def test_the_files_behind_a_refused_link_are_not_reported_as_deleted(
+    tmp_path: Path, follows: str
+) -> None:
+    write(tmp_path / "real/public/a", "")
+    (tmp_path / "current").symlink_to("real")
+    watched = syscheck(tmp_path / "current/public", f'follow_symbolic_link="{follows}"') + syscheck(
+        tmp_path / "w"
+    )
+    async with scanning(tmp_path, watched) as lab:
+        await lab.take("scan_end")
+        os.lchown(tmp_path / "current", 1234, -1)
+        write(tmp_path / "w/b", "")
+        await lab.clock.advance(43200)
+        await lab.take("scan_end")
+        assert await changes(lab, tmp_path) == ["added w/b"] and lab.told("is not watched")

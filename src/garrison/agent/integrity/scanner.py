@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -230,6 +231,10 @@ class IntegrityScanner(ScanModule):
         for path in [path for path, options in self._paths.roots.items() if options.whodata]:
             await self._audit.add_rule(path)
         self._unseen = set(self._table.rows)
+        for path in self._paths.refused:  # its files keep their last state
+            for form in (path, await asyncio.to_thread(os.path.realpath, path)):
+                if form == path or not self._paths.find_directory_config(form, is_folder=True):
+                    self._unseen.difference_update(self._table.list_paths_under(escape_invalid_utf8(form)))
         await self._scan_paths(list(self._paths.roots), self._unseen, "scheduled")
         if not self._has_baseline.is_set():
             if self._baseline_paths is not None:

@@ -1,7 +1,7 @@
 """Walks the watched folders and reads the attributes of their files. It blocks, so it runs in a thread.
 
 The walk follows no symbolic link. The hashes of a link are those of the path that it points to. Links in a configured
-path obey the rule for logs, and each read checks them again.
+path obey the rule for logs, and each read of a file's content checks them again.
 """
 
 from __future__ import annotations
