@@ -19,3 +19,4 @@ def test_a_merge_lists_a_lifted_block_only_if_it_was_ordered_again() -> None:
     lifted = change_part(lifted, (), (), 1000).part
     assert count_merged(lifted, listed) == count_merged(listed, lifted) == 0
     assert count_merged(lifted, change_part(listed, [replace(block, ordered_at=2000)], (), 2000).part) == 1
+    assert count_merged(lifted, change_part(listed, [replace(block, ordered_at=1.5)], (), 1.5).part) == 0

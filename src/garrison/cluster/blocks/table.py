@@ -94,7 +94,7 @@ class Part(Struct, frozen=True):
     blocks: dict[str, Block] = {}
     dropped: dict[str, Dropped] = {}
     ended: dict[str, Time] = {}
-    """The `ordered_at` of the latest blocks that ended before their time, by id."""
+    """The ends of the latest blocks that ended before their time, by id."""
 
 
 class Changed(NamedTuple):
@@ -129,7 +129,7 @@ def change_part(
             blocks[block_id] = _apply_report(block, said)
             ended.pop(block_id, None)
             if said.report.state == "ended":
-                ended[block_id] = block.ordered_at
+                ended[block_id] = max(block.ordered_at, said.at)
         elif said.report.state != "ended":
             unmatched.append(said)
     excess = [blocks.pop(block_id) for block_id in _choose_excess(blocks)]
