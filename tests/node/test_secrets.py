@@ -278,7 +278,7 @@ def test_no_shipped_role_reads_the_secrets_of_a_group_that_it_may_not_change(tmp
             user = api.post("/security/users", json={"username": role, "password": USER_PASSWORD})
             api.post(f"/security/users/{user['data']['affected_items'][0]['id']}/roles", role_ids=number)
             caller = ApiClient(nodes["m1"].address, int(nodes.api_port), role, USER_PASSWORD)
-            for path, query in requests:
+            for path, query in [*requests, *list_version_requests(caller)]:
                 reply = caller.answer("GET", path, **query)
                 assert reply.status_code not in (401, 429), (path, reply.text)
                 if any(secret in reply.text and secret not in path for secret in secrets):
@@ -289,6 +289,14 @@ def test_no_shipped_role_reads_the_secrets_of_a_group_that_it_may_not_change(tmp
                 check_masked_sums(caller, merged)
         assert set(shown) == {"administrator", "agents_admin"}, shown
         assert readers - set(shown) == {"readonly", "agents_readonly", "analyst", "auditor"}
+
+
+def list_version_requests(caller: ApiClient) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield a request for each version that the caller can list, because each role has its own digests."""
+    for query in ({"file": f"etc/shared/default/{name}"} for name in GROUP_FILES):
+        listed = caller.answer("GET", "/x/v1/files/versions", **query).json().get("data", {})
+        for item in listed.get("affected_items", ()):
+            yield f"/x/v1/files/versions/{item['digest']}", query
 
 
 def check_masked_sums(reader: ApiClient, true_sum: str) -> None:
@@ -307,7 +315,10 @@ def check_masked_sums(reader: ApiClient, true_sum: str) -> None:
         )
     file = "etc/shared/default/agent.conf"
     digest = list_items("/x/v1/files/versions", file=file)[0]["digest"]
-    assert "visible.log" in reader.answer("GET", f"/x/v1/files/versions/{digest}", file=file).text
+    version = reader.answer("GET", f"/x/v1/files/versions/{digest}", file=file).text
+    assert "visible.log" in version and "PLANTED" not in version
+    guess = hashlib.sha256(GROUP_CONF.encode()).hexdigest()
+    assert "visible.log" not in reader.answer("GET", f"/x/v1/files/versions/{guess}", file=file).text
 
 
 def list_requests_in_each_format() -> Iterator[tuple[str, dict[str, Any]]]:

@@ -60,7 +60,7 @@ OWN_SESSION = 0
 MAX_SESSIONS = 2_000
 """Sessions of other nodes whose numbers are kept; the one that reported least recently goes first."""
 
-_decode_reported: Callable[[msgspec.Raw], ReportedFact | ReportedEvent] = guard_depth(
+_decode_reported: Callable[[msgspec.Raw | bytes], ReportedFact | ReportedEvent] = guard_depth(
     msgspec.msgpack.Decoder(ReportedFact | ReportedEvent).decode
 )
 

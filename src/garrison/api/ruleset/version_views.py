@@ -17,6 +17,7 @@ from garrison.api.http.listing import ListOptions, build_list_page, build_list_s
 from garrison.api.http.routes import OCTETS, Call
 from garrison.api.http.typed_routes import TypedRoutes
 from garrison.api.ports import Api
+from garrison.core.errors import Refused
 from garrison.core.rpc import Document
 from garrison.filesync.manifest import shared_file_kind
 from garrison.web.answers.results import Listed, Message
@@ -52,7 +53,11 @@ async def get_file_version(call: Call, api: Api, digest: _Digest, file: _Path) -
     """Return the content of one version of a shared file, selected by its digest."""
     _require_access(call, file, is_write=False)
     mask, versions = _make_digest_mask(call, api, file), await api.cluster.list_file_versions(file)
-    digest = next((item["digest"] for item in versions if mask(item["digest"]) == digest), digest)
+    # A true digest must find nothing for a reader, because that would confirm a guessed secret.
+    true_digests = {mask(item["digest"]): item["digest"] for item in versions}
+    if digest not in true_digests:
+        raise Refused(f"{file} has no such version", 1006)
+    digest = true_digests[digest]
     content, parts = await api.cluster.read_file_version(file, digest), file.split("/")
     if shared_file_kind(file) == "groups":
         content = await mask_file_secrets(call, api, parts[2], parts[-1], content)
