@@ -11,7 +11,6 @@ mod audit_records;
 mod conditions;
 mod correlation;
 mod index;
-mod json_products;
 mod json_records;
 mod record;
 mod sensor_records;
@@ -27,6 +26,7 @@ use bytes::Bytes;
 use indexmap::{IndexMap, IndexSet};
 use serde::Deserialize;
 
+use crate::ecs::products::Products;
 use crate::event::Event;
 use crate::memory::Memory;
 use crate::patterns::literal::PreparedLog;
@@ -36,6 +36,7 @@ use crate::verdict::{Layer, MitreMark, RuleInfo, Verdict};
 use conditions::Condition;
 use correlation::{Correlation, Evidence};
 use index::Index;
+use json_records::SigmaFormat;
 use record::Record;
 use sources::Readers;
 
@@ -50,6 +51,7 @@ pub struct SigmaRules {
     sources: HashMap<String, SourceRules>,
     /// Each follows the correlations that it counts.
     correlations: Vec<Correlation>,
+    json_formats: Vec<SigmaFormat>,
     #[serde(skip)]
     readers: OnceLock<Readers>,
 }
@@ -104,7 +106,8 @@ impl SigmaRules {
     }
 
     fn read_records(&self, event: &Event) -> Vec<Record<'_>> {
-        self.readers.get_or_init(|| Readers::select(self.sources.keys().map(String::as_str).collect())).read(event)
+        let select = || Readers::select(self.sources.keys().map(String::as_str).collect(), &self.json_formats);
+        self.readers.get_or_init(select).read(event, &self.json_formats)
     }
 
     /// Return the first rule with the groups, techniques and matches of all.
@@ -141,6 +144,7 @@ impl SourceRules {
 #[derive(Debug)]
 pub struct SigmaRun<'a> {
     pub rules: &'a SigmaRules,
+    pub products: &'a Products,
     pub cache: &'a mut SigmaCache,
     pub memory: &'a mut Memory,
     pub limit: &'a mut WorkLimit,
@@ -192,7 +196,9 @@ impl SigmaRun<'_> {
             if !correlation.counts_one_of(matches) || self.is_excepted(correlation.rule, event, log) {
                 continue;
             }
-            if let Some((record, evidence)) = correlation.count(&mut self.memory.table, matches, event) {
+            if let Some((record, evidence)) =
+                correlation.count(&mut self.memory.table, matches, event, self.products.find_time(event))
+            {
                 matches.insert(correlation.rule, record);
                 last_evidence = Some(evidence);
             }

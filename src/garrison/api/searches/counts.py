@@ -46,6 +46,7 @@ class Question(NamedTuple):
     wanted: AlertFilter
     node: str
     by: tuple[str, ...]
+    customer: str = ""
 
 
 class Group(NamedTuple):
@@ -107,7 +108,7 @@ def parse_saved_query(query: str, at: datetime) -> Question:
     values["q"] = f"({values['q']}) AND " * bool(values["q"]) + f"NOT location={LOCATION}"
     is_events = kind == "events" and fields.get("live") != "yes"
     wanted = build_filter(Filters(**values), FROM_NOW, None, at, "events" if is_events else "alerts")
-    return Question(wanted, values["node"], by)
+    return Question(wanted, values["node"], by, values["customer"])
 
 
 async def count_matches(
@@ -115,7 +116,7 @@ async def count_matches(
 ) -> Counted:
     """Count the period that ends at `until`. Raises `GarrisonError` if no node answers."""
     wanted = replace(question.wanted, since=until - alert.period_s, until=until - 0.001)
-    wanted = wanted.restrict(await find_scope(rights, api, ("agent:read", RAISE)))
+    wanted = wanted.restrict(await find_scope(rights, api, ("agent:read", RAISE), question.customer))
     fields, result = tuple(dict.fromkeys((*question.by, "agent.id"))), Counted({}, [], set())
 
     async def read_rows(selected: AlertFilter) -> tuple[list[_Row], bool]:

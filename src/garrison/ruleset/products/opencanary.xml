@@ -1,0 +1,4 @@
+<product name="opencanary">
+  <description>OpenCanary</description>
+  <sigma source="opencanary/application" if="logtype, node_id" />
+</product>
