@@ -62,7 +62,7 @@ help:
 	@echo "make chart         the Helm chart in dist; needs helm"
 	@echo "make test-kubernetes  the chart under load, in the cluster of GARRISON_KUBECONFIG; see docs/kubernetes.md"
 	@echo "make docs          the documentation as a site, in build/docs"
-	@echo "make reference     renews docs/configuration.md and docs/products.md"
+	@echo "make reference     renews docs/configuration.md from the declarations of the options"
 	@echo "make pictures      renews the pictures in docs/images from a real console"
 	@echo "make deps          Debian packages that some tests need (as root)"
 	@echo "make lock          renews requirements.lock from pyproject.toml"
@@ -229,7 +229,6 @@ docs: .venv/.installed
 
 reference: .venv/.installed
 	@$(PYTHON) -m scripts.reference.configuration
-	@$(PYTHON) -m tests.ruleset.products_page
 
 pictures: .venv/.installed
 	@$(PYTHON) -m tests.console.pictures

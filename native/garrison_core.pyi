@@ -338,15 +338,6 @@ class Roster:
     ) -> None:
         """Replace the entry of an agent. The `customer` is empty for the site itself."""
 
-    def set_late_windows(self, windows: Sequence[tuple[bytes, float]]) -> None:
-        """Name the seconds of `<late_window>` for each location of collectors. Only one call is allowed."""
-
-    def set_zones(self, ranges: Sequence[tuple[bytes, bytes, Sequence[tuple[int, int]] | None]]) -> None:
-        """Give the syslog senders from a first to a last address a time zone. Only one call is allowed.
-
-        A zone has each offset from UTC after its Unix time; None is the node's zone. The first fitting range counts.
-        """
-
 @final
 class Decoded:
     """An event that no rule has seen yet."""
@@ -564,12 +555,16 @@ class HistoryWriter:
 
 @final
 class RecordWriter:
-    """See `garrison.alerts.record.RecordFormatter`. `names` are those of the manager, the cluster and the node."""
+    """See `garrison.alerts.record.RecordFormatter`. `names` are those of the manager, the cluster and the node.
+
+    `columns` has the decoded fields of each column of the spool, and last those with hashes.
+    """
 
     def __new__(
         cls,
         outputs: SinkPlan,
         names: tuple[bytes, bytes | None, bytes | None],
+        columns: Sequence[Sequence[bytes]],
         source: RecordSource,
     ) -> RecordWriter: ...
     def write(

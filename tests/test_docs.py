@@ -209,9 +209,7 @@ def test_the_architecture_page_lists_every_package() -> None:
     page = (ROOT / "docs/architecture.md").read_text("utf-8")
     folders = {str(path.parent.relative_to(SOURCE)) for path in SOURCE.rglob("*/__init__.py")}
     folders |= {str(path.parent.relative_to(ROOT)) for path in ROOT.glob("native/src/*/mod.rs")}
-    assert set(TABLE_ROW.findall(page)) == folders | {
-        f"ruleset/{name}" for name in ("decoders", "products", "rules", "tables")
-    }
+    assert set(TABLE_ROW.findall(page)) == folders | {"ruleset/decoders", "ruleset/rules", "ruleset/tables"}
 
 
 def test_test_functions_referenced_in_docs_exist() -> None:

@@ -37,7 +37,6 @@ CHANGING = (
 
 NOT_RUN = {
     "hosts": "tests/cli/test_hosts.py runs its examples",
-    "normalization": "tests/analysis/test_normalization.py runs its examples",
     "layers": "its example needs the stock ruleset",
     "indicators": "its example shows a look back while it runs",
     "install": "make test-packages runs its commands",

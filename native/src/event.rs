@@ -10,8 +10,6 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use crate::decoders::windows_values::{has_escapes, unescape_field, unescape_value};
-use crate::ecs::Ecs;
-use crate::ecs::time::Zone;
 use crate::intel::Enrichment;
 use crate::memory::key::Topic;
 use crate::roster::{CustomerNumber, Profile, SITE};
@@ -184,9 +182,6 @@ pub struct Event {
     pub agent_id: Bytes,
     /// The agent's entry in this node's roster. It never travels with the event.
     pub profile: Option<Arc<Profile>>,
-    /// The time zone of a syslog sender, and the `<late_window>` of a fetched record. The roster has them too.
-    pub zone: Option<Arc<Zone>>,
-    pub late_window_s: f64,
     /// Lacks the `[001] ` of agents.
     pub location: Bytes,
     /// The agent's name, else the host in the log's header, else this machine's name.
@@ -220,10 +215,6 @@ pub struct Event {
     pub counted: Counted,
     /// The hits and the places that rules see so far.
     pub enrichment: Enrichment,
-    /// The normalized fields, if a rule may read them.
-    pub ecs: Option<Arc<Ecs>>,
-    /// The event's own user, if a spray has put the guessed account in its place.
-    pub replaced_user: Option<Bytes>,
 }
 
 /// The traces that composite rules leave on the event that fires them.
@@ -241,16 +232,6 @@ impl Event {
     /// Return the time by which rules count the event.
     pub fn read_at(&self) -> f64 {
         self.at - self.age_s
-    }
-
-    /// Return True for a record that a collector has fetched. Such records arrive in any order.
-    pub fn is_fetched(&self) -> bool {
-        self.late_window_s > 0.0
-    }
-
-    /// Return the earliest second at which this record, or one that is still to come, can count.
-    pub fn late_window_start(&self) -> i64 {
-        (self.at - self.late_window_s.max(self.age_s)) as i64
     }
 
     /// Return True for an event of a syslog or OTLP sender, which has no agent.

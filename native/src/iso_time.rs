@@ -27,10 +27,6 @@ impl IsoTime {
         Some(Self { year, shown_us: midnight + time, offset_us })
     }
 
-    pub fn has_offset(&self) -> bool {
-        self.offset_us.is_some()
-    }
-
     /// Return the Unix time in microseconds. Without an offset, `find_offset_s` gives that of the shown second.
     pub fn to_unix_us(&self, find_offset_s: impl FnOnce(i64) -> i64) -> i64 {
         self.shown_us - self.offset_us.unwrap_or_else(|| find_offset_s(self.shown_us.div_euclid(MICROS)) * MICROS)
@@ -73,7 +69,7 @@ fn parse_clock(text: &[u8]) -> Option<i64> {
 }
 
 /// Return the value of a few digits.
-pub fn parse_digits(digits: &[u8]) -> Option<i64> {
+fn parse_digits(digits: &[u8]) -> Option<i64> {
     digits.iter().try_fold(0, |number, &digit| Some(number * 10 + i64::from(char::from(digit).to_digit(10)?)))
 }
 

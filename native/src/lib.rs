@@ -3,7 +3,7 @@
 //! ```text
 //! socket ─▶ intake ─▶ envelope ─▶ arrival
 //! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records ─▶ history, signals
-//!               │       │   │   └ ecs, sigma, intel
+//!               │       │   │   └ sigma, intel
 //!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
 //! ```
 //!
@@ -13,7 +13,6 @@
 pub mod analyzer;
 pub mod calendar;
 pub mod decoders;
-pub mod ecs;
 pub mod envelope;
 pub mod event;
 pub mod failure;

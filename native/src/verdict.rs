@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use serde::Deserialize;
 
-use crate::ecs::Ecs;
 use crate::event::{Arrival, Event, Foreign};
 use crate::intel::Enrichment;
 
@@ -107,8 +106,6 @@ pub struct Verdict {
     pub fields_json: Option<Vec<u8>>,
     /// The hits and the places of the event in all layers.
     pub enrichment: Enrichment,
-    /// The event's normalized fields, which all layers share. A verdict that Python has made may lack them.
-    pub ecs: Option<Arc<Ecs>>,
 }
 
 impl Verdict {
@@ -135,7 +132,6 @@ impl Verdict {
             former_customer: None,
             fields_json: None,
             enrichment: Enrichment::default(),
-            ecs: None,
         }
     }
 

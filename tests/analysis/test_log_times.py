@@ -8,8 +8,6 @@ import pytest
 
 from garrison.analysis.event import Arrival
 from tests.analysis.lab import Lab, rule
-from tests.correlation.lab import Session
-from tests.support.clock import FakeClock
 
 NOW = datetime(2027, 1, 1, tzinfo=UTC).timestamp()
 
@@ -37,7 +35,6 @@ def find_span(first: str, second: str, second_sender: bytes = b"001") -> int:
         "[Wed Oct 11 14:0{}:52.123 2026] [error] x",
         "2026-12-26T10:0{}:00.123456+01:00 gate sshd[7]: x",
         "<34>1 2026-12-26T10:0{}:00Z gate su 42 - - x",
-        '{{"log":"x","meta":{{"uptime":"2026-12-26T09:00:00Z","@timestamp": "2026-12-26 10:0{}:00"}}}}',
         "2026/12/26 10:0{}:00 [error] x",
         '203.0.113.9 - - [26/Dec/2026:10:0{}:00 -0700] "GET / HTTP/1.1" 404 1',
         '{{"win":{{"system":{{"eventID":"4625","systemTime":"2026-12-26T10:0{}:00.123456700Z"}}}}}}',
@@ -69,19 +66,3 @@ def test_years_zones_and_unreadable_times_make_no_false_span(first: str, second:
 def test_times_of_two_senders_are_compared_only_if_they_name_their_zones() -> None:
     assert find_span("Dec 26 10:00:00 h p: x", "Dec 26 17:00:00 h p: x", b"002") == 0
     assert find_span("2026-12-26T10:00:00+01:00 a p: x", "2026-12-26T09:03:00Z b p: x", b"002") == 180
-
-
-def test_the_time_of_a_sites_mapping_counts_also_after_the_agent_has_moved() -> None:
-    decoders = r"""
-      <decoder name="door"><prematch>^door </prematch><regex>at (\d+)</regex><order>opened</order></decoder>
-      <product name="door"><when decoder="door" /><map to="event.start">opened</map></product>"""
-    program, clock = (
-        Lab(COUNT.replace("<global_frequency/>", ""), base=BASE, decoders=decoders).program,
-        FakeClock(),
-    )
-    checkpoints: list[bytes] = []
-    for log in (b"door at 1795600000", b"door at 1795600900"):
-        node = Session(log.decode(), clock, program).load("001", checkpoints)
-        node.evaluate([Arrival("1", b"[001] (a) any->x", log, clock.now().timestamp())])
-        checkpoints = node.save()
-    assert [(verdict.level, verdict.log_span_s) for verdict in node.verdicts] == [(9, 900)]

@@ -62,7 +62,7 @@ def test_a_forged_record_with_a_right_checksum_is_damaged_or_readable(tmp_path: 
     path.write_bytes(b"".join(records))
     [segment] = seal_all(tmp_path)
     assert segment.records and segment.damaged and segment.records + segment.damaged == 2 * len(records)
-    assert len(read_rows(tmp_path, '* EXCLUDE ("@timestamp", "event.start", record)')) == segment.records
+    assert len(read_rows(tmp_path, '* EXCLUDE ("@timestamp", record)')) == segment.records
 
 
 def test_the_events_of_a_torn_record_are_reported_before_and_after_sealing(tmp_path: Path) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-from garrison.core.ecs import FIELDS
 from collections.abc import Iterable
 from datetime import date
 from itertools import groupby
@@ -21,8 +19,6 @@ from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 from tests.history.search.written import CONTEXT, alert, file_of, lines_of
 from tests.support.records import encode_spool
 
-_USUAL = {usual: name for name, field in FIELDS.items() for usual in field.usual_names}
-
 
 def spool(logs: Path, events: Iterable[tuple[Arrival, Verdict]]) -> None:
     """Append events to the spool files of their days."""
@@ -37,12 +33,8 @@ def spool(logs: Path, events: Iterable[tuple[Arrival, Verdict]]) -> None:
 
 
 def arrived(verdict: Verdict) -> tuple[Arrival, Verdict]:
-    """Return a verdict with the arrival of its event. One that a test has made is normalized by the usual names."""
-    event = verdict.event
-    if verdict.ecs is None:
-        decoded = {name.decode("latin-1"): value for name, value in reversed(event.dynamic)} | event.static
-        verdict = replace(verdict, ecs={_USUAL[name]: decoded[name] for name in decoded if name in _USUAL})
-    return Arrival("1", event.location, event.full_log, event.at), verdict
+    """Return a verdict with the arrival of its event."""
+    return Arrival("1", verdict.event.location, verdict.event.full_log, verdict.event.at), verdict
 
 
 def write_alerts(logs: Path, *times: float, **more: Any) -> Path:

@@ -32,7 +32,6 @@ class LocalLab:
         self.home, self.clock = Home(root), SystemClock()
         self.taken: list[tuple[str, bytes, bytes]] = []
         self.ids: list[bytes] = []
-        self.arrivals: list[Event] = []
         self.room = asyncio.Event()
         self.room.set()
         self.is_writing = True
@@ -48,7 +47,6 @@ class LocalLab:
 
     def submit_agentless_events(self, events: Sequence[Event]) -> bool:
         self.taken += [event[:3] for event in events]
-        self.arrivals += events
         self.ids += [event[4] for event in events]
         return True
 

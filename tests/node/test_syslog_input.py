@@ -21,7 +21,6 @@ def blocks(port: int, port_6: int) -> str:
     <protocol>tcp,udp</protocol>
     <allowed-ips>127.0.0.0/8</allowed-ips>
     <denied-ips>127.0.0.66</denied-ips>
-    <sender><address>127.0.0.8/30</address><encoding>gbk</encoding><time_zone>Asia/Shanghai</time_zone></sender>
   </remote>
   <remote>
     <connection>syslog</connection>
@@ -63,23 +62,6 @@ def test_alerts_show_the_address_of_each_allowed_syslog_sender(tmp_path: Path) -
         assert (alerts()["datagram"], alerts()["stream"]) == ("127.0.0.5", "127.0.0.6")
         nodes.wait(lambda: "'127.0.0.66' not allowed" in nodes["m1"].log(), what="a word about the stranger")
         assert "stranger" not in alerts()
-
-        line = "Nov 25 10:00:00 nms sshd[7]: Invalid user {} from 203.0.113.9 port 22\n"
-        for source, kind, text in (
-            ("127.0.0.7", socket.SOCK_DGRAM, "no rule reads 王五"),
-            ("127.0.0.8", socket.SOCK_DGRAM, line.format("张三")),
-            ("127.0.0.9", socket.SOCK_STREAM, line.format("李四")),
-        ):
-            with socket.socket(socket.AF_INET, kind) as sock:
-                sock.bind((source, 0))
-                sock.connect(("127.0.0.1", port))
-                sock.sendall(text.encode("gbk"))
-        nodes.wait(lambda: alerts().keys() >= {"张三", "李四"}, what="the senders of GBK")
-        rows = read_rows(nodes["m1"].home / "logs/alerts/alerts.json")
-        starts = {row["normalized"]["event"]["start"][5:] for row in rows if row["location"] == "127.0.0.8"}
-        assert starts == {"11-25T02:00:00.000Z"}
-        nodes.wait(lambda: "user 张三" in nodes.garrison("m1", "search", "--events", "张三").stdout)
-        nodes.wait(lambda: "127.0.0.7 are not UTF-8" in nodes.try_garrison("m1", "cluster", "status").stdout)
 
 
 def _has_loopback_6() -> bool:

@@ -99,20 +99,6 @@ class _Data(Struct, frozen=True, gc=False):
     aws: _Aws = _Aws()
 
 
-class _User(Struct, frozen=True, gc=False):
-    name: Any = ""
-
-
-class _Source(Struct, frozen=True, gc=False):
-    ip: Any = ""
-    user: _User = _User()
-
-
-class _Normalized(Struct, frozen=True, gc=False):
-    source: _Source = _Source()
-    user: _User = _User()
-
-
 class AlertFacts(Struct, frozen=True, gc=False):
     """The members of an alert that matter for the grouping."""
 
@@ -122,7 +108,6 @@ class AlertFacts(Struct, frozen=True, gc=False):
     agent: _Agent = _Agent()
     predecoder: _Header = _Header()
     data: _Data = _Data()
-    normalized: _Normalized = _Normalized()
 
 
 _decode_facts = msgspec.json.Decoder(AlertFacts).decode
@@ -163,25 +148,10 @@ def make_signal(facts: AlertFacts) -> Signal | None:
     if not _STATE_GROUPS.isdisjoint(rule.groups):
         return None
     windows = data.win.eventdata
-    ecs = facts.normalized
-    address = (
-        ecs.source.ip
-        or data.srcip
-        or data.src_ip
-        or windows.ip_address
-        or windows.source_ip
-        or data.aws.address
-    )
+    address = data.srcip or data.src_ip or windows.ip_address or windows.source_ip or data.aws.address
     address = _parse_address(address[:64]) if address and isinstance(address, str) else ""
     own_address = _parse_address(agent.ip[:64]) if agent.id != "000" else ""
-    account = (
-        ecs.user.name
-        or ecs.source.user.name
-        or data.dstuser
-        or windows.target_user_name
-        or windows.user
-        or data.aws.identity.user_name
-    )
+    account = data.dstuser or windows.target_user_name or windows.user or data.aws.identity.user_name
     name = facts.predecoder.hostname if agent.id == "000" else ""
     host = Host(_cut(agent.id), _cut(name or agent.name))
     return Signal(

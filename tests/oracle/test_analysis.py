@@ -47,7 +47,7 @@ def list_members(verdict: Verdict | None) -> list[dict[str, Any]]:
     if verdict is None:
         return []
     members = {field.name: getattr(verdict, field.name) for field in fields(Verdict)}
-    del members["event"], members["further"], members["ecs"], members["hides_ecs"]
+    del members["event"], members["further"]
     members |= {f"event.{field.name}": getattr(verdict.event, field.name) for field in fields(Event)}
     return [members, *(list_members(other)[0] for other in verdict.further if other.layer != SIGMA)]
 

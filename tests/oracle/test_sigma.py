@@ -17,7 +17,7 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Event
 from garrison.analysis.run import Analyzer
 from garrison.analysis.sigma import model
-from garrison.analysis.sigma.sources import list_json_formats, map_source_fields
+from garrison.analysis.sigma.sources import SOURCES
 from garrison.analysis.source import Source, SourceFile
 from garrison.sigma.convert import SourceOptions, convert_sigma_files
 from garrison.sigma.rule_ids import RuleIdMap
@@ -139,9 +139,7 @@ def mutate(log: str, random: Random) -> str:
 
 
 def test_core_knows_the_same_log_sources() -> None:
-    assert {source for reader in READERS for source in reader.sources} == set(
-        map_source_fields(list_json_formats())
-    )
+    assert {source for reader in READERS for source in reader.sources} == SOURCES
 
 
 @pytest.mark.long

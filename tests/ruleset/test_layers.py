@@ -95,10 +95,9 @@ def alerts(program: Program, *logs: str) -> list[int]:
 
 
 @pytest.mark.parametrize(
-    ("level", "expected"),
-    [(0, [200110]), (2, [200110]), (7, [5700, 200110]), (9, [5700, 200110]), (10, [5700]), (12, [5700])],
+    ("level", "expected"), [(0, [200110]), (2, [200110]), (7, [5700, 200110]), (8, [5700]), (12, [5700])]
 )
-def test_starter_layer_adds_a_count_if_the_event_has_no_alert_or_a_lower_one(
+def test_starter_layer_adds_an_alert_if_the_event_has_none_or_one_three_levels_lower(
     level: int, expected: list[int]
 ) -> None:
     verdicts = judge(layered(takes(level)), [GUESS] * 8)[-2:]
@@ -106,7 +105,7 @@ def test_starter_layer_adds_a_count_if_the_event_has_no_alert_or_a_lower_one(
 
 
 def test_one_failed_login_is_one_alert() -> None:
-    assert alerts(layered(takes(5)), GUESS) == alerts(layered(takes(3)), GUESS) == [5700]
+    assert alerts(layered(takes(5)), GUESS) == [5700]
     assert alerts(layered(takes(0)), GUESS) == [200104]
 
 

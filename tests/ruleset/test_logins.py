@@ -67,7 +67,6 @@ TWICE = {
 def list_members() -> list[Any]:
     """Return one sample of a single failure for each rule of the family."""
     members = {rule.info.id for rule in starter_program().rules if FAMILY.encode() in rule.info.groups}
-    members.remove(207011)  # it needs a site's mapping; tests/analysis/test_normalization.py has one
     longest_first = sorted(samples(), key=lambda param: len(expanded(param.values[0])))[::-1]
     shortest = {param.values[0]["rule"]: param for param in longest_first}
     return [shortest[rule_id] for rule_id in sorted(members)]

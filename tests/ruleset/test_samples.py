@@ -147,7 +147,6 @@ def test_every_rule_has_a_matching_and_a_non_matching_sample_log() -> None:
     rules -= {
         rule.info.id for rule in starter_program().rules if rule.is_intel
     }  # tests/analysis/intel has them
-    rules -= {207011, 207012}  # they need a site's mapping; tests/analysis/test_normalization.py has them
     assert rules - answers == set()
     assert rules - misses == set()
 

@@ -246,7 +246,6 @@ def test_the_right_password_of_each_product_completes_a_spray() -> None:
     rules = {
         rule.info.id for rule in starter_program().rules if any(name in rule.info.groups for name in groups)
     }
-    rules.remove(207012)  # it needs a site's mapping
     for sample in [param.values[0] for param in samples() if param.values[0]["rule"] in rules]:
         messages, queue = expanded(sample), sample.get("queue", "1")
         source = judge_all(messages, queue=queue)[-1].event.static.get("srcip", b"").decode()

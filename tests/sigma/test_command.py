@@ -152,22 +152,3 @@ def test_the_notes_of_a_rule_reach_the_api_although_the_set_stays_as_it_is(tmp_p
     files = RulesetFiles(tmp_path, lambda: RulesetConfig(rule_dirs=(FolderConfig(path="etc/rules"),)))
     (item,) = asyncio.run(files.list_sigma_rules({ids(out / "local.sigma.jsonl")["a"]}))
     assert (item["explanation"], item["false_positives"]) == ("Finds knocks.", ["Visitors"])
-
-
-def test_the_file_of_a_sites_product_makes_it_a_log_source(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    product = '<product name="door">\n<sigma source="acme/door" if="box, kind=open">User=who|badge.owner</sigma></product>'
-    (tmp_path / "decoders").mkdir()
-    (tmp_path / "decoders/door.xml").write_text(product)
-    (tmp_path / "a.yml").write_text(rule("{User: ana}", "product: acme, service: door"))
-    assert main(["sigma", "convert", str(tmp_path / "a.yml"), "--out", str(tmp_path / "rules")]) == 0
-    for kind in (b"open", b"other"):
-        log = b'{"box":1,"kind":"%b","badge":[{"owner":"ana"}]}\n' % kind
-        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(log)))
-        assert main(["logtest", "--ruleset", str(tmp_path)]) == 0
-        assert ("300000 (level 12)" in capsys.readouterr().err) == (kind == b"open")
-    (tmp_path / "decoders/door.xml").write_text(product.replace("box, kind=open", ""))
-    assert main(["check-rules", str(tmp_path)]) == 1
-    output = "".join(capsys.readouterr())
-    assert "door.xml:2" in output and "<sigma> names no logs" in output

@@ -200,23 +200,3 @@ def test_rule_matches_an_audit_log_by_the_symlink_name_used_to_start_the_program
     case = reference_path("cases/sites/11-linked-programs")
     lab = SigmaLab((case / "rule.yml").read_text("utf-8"))
     assert lab.titles((case / "audit.log").read_text("utf-8").rstrip("\n")) == ["Test of vim"]
-
-
-@pytest.mark.parametrize(
-    ("test", "equal", "other", "decoder"),
-    [
-        ("n: 0.5", "5.0e-1", "0.5000001", None),
-        ("n: 0.0000001", "1e-7", "0", None),
-        ("n: [1234567890123456789]", "1234567890123456789", "1234567890123456788", None),
-        ("n|gt: 1234567890123456789", "2234567890123456789", "7", None),
-        ("n: 0.5", "0.5", "0.51", "json"),
-        ("n: 5000000000", "5000000000", "5000000001", "json"),
-    ],
-)
-def test_a_number_matches_an_equal_json_number(
-    test: str, equal: str, other: str, decoder: str | None
-) -> None:
-    lab = SigmaLab(
-        rule(f"{{{test}}}", "product: bitbucket, service: audit"), options=SourceOptions(decoder=decoder)
-    )
-    assert [lab.titles(f'{{"auditType":1,"n":{number}}}') for number in (equal, other)] == [["found"], []]

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::layers::Step;
-use crate::ecs::products::Meaning;
 use crate::event::{Counted, Event};
 use crate::memory::{IgnorePeriod, Memory};
 use crate::verdict::{RuleInfo, Verdict};
@@ -59,13 +58,9 @@ pub struct Progress {
     pub(super) lines: Vec<(Arc<RuleInfo>, Option<Bytes>)>,
     /// The verdict and the facts so far, and the later step that has stopped.
     pub(super) first_layer: Option<Box<(Verdict, Vec<Fact>, Step)>>,
-    /// For the layer `intel`: the numbers of the rules that have matched.
+    /// For the layer `intel`: the numbers of the rules that have matched, and the starter's form of an enriched event.
     pub(super) matched: Vec<usize>,
-    /// The event as the starter layer has seen it. It has the most fields, and the hits of all forms.
     pub(super) starter_form: Option<Arc<Event>>,
-    /// The meaning that the first layer has found, and that of the last search after it.
-    pub(super) first_meaning: Meaning,
-    pub(super) starter_meaning: Option<Meaning>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

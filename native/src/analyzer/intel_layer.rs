@@ -14,7 +14,7 @@ use super::gate::Wait;
 use super::walk::{self, Walk};
 use crate::event::{Counted, Event};
 use crate::intel::{Enrichment, Role, Subject};
-use crate::rules::LOGIN_GROUP;
+use crate::rules::{LOGIN_GROUP, Rule};
 use crate::verdict::{Layer, Verdict};
 
 impl Evaluation<'_, '_> {
@@ -25,8 +25,16 @@ impl Evaluation<'_, '_> {
         }
     }
 
+    /// Remember the event as the starter layer has seen it. It has the most fields, and the hits of all forms.
     pub(super) fn note_starter_form(&mut self, event: &Arc<Event>) {
-        self.progress.starter_form = Some(event.clone());
+        self.progress.starter_form = (!event.enrichment.is_empty()).then(|| event.clone());
+    }
+
+    /// Remember a rule on the way to a verdict. A silence has its own groups, so those of its parents count too.
+    pub(super) fn note_rule(&mut self, rule: &Rule) {
+        if self.knowledge.is_some() && !rule.is_intel {
+            self.progress.matched.push(rule.number);
+        }
     }
 
     /// Return the form of the event that has all its hits and peers.

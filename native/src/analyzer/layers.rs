@@ -26,7 +26,6 @@ const CORRELATION_KEY_BYTES: usize = 12;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     StarterAndSigma,
-    EcsRules,
     IntelHits(intel::Role),
     IntelLogin,
 }
@@ -35,7 +34,7 @@ impl Step {
     /// Return this step and all later ones.
     fn list_remaining(self) -> impl Iterator<Item = Self> {
         let hits = intel::Role::ALL.map(|(role, _)| Self::IntelHits(role));
-        let all = [Self::StarterAndSigma, Self::EcsRules].into_iter().chain(hits).chain([Self::IntelLogin]);
+        let all = [Self::StarterAndSigma].into_iter().chain(hits).chain([Self::IntelLogin]);
         all.skip_while(move |&step| step != self)
     }
 }
@@ -51,11 +50,7 @@ impl<'r> Evaluation<'r, '_> {
             return Ok(Verdict::without_rule(decoded.event.clone()));
         }
         if decoded.event.category == FORWARDED {
-            let verdict = self.judge_forwarded_alert(decoded)?;
-            let rule = verdict.rule.as_ref().and_then(|info| self.ruleset.find_rule(info));
-            let ecs =
-                self.ruleset.products.normalize(&verdict.event, None, rule.map(|own| own.meaning).unwrap_or_default());
-            return Ok(Verdict { ecs: Some(ecs.into()), ..verdict });
+            return self.judge_forwarded_alert(decoded);
         }
         let (mut first, next_step);
         (first, self.facts, next_step) = match self.progress.first_layer.take() {
@@ -65,14 +60,10 @@ impl<'r> Evaluation<'r, '_> {
         for step in next_step.list_remaining() {
             let fact_count = self.facts.len();
             let result = match step {
-                Step::StarterAndSigma => self.apply_starter_layer(&mut first, decoded).map(|()| {
-                    self.apply_sigma(&mut first, decoded);
-                    let ecs = self.normalize(decoded);
-                    self.enrich_normalized(&first, &ecs);
-                    first.ecs = Some(ecs);
-                }),
-                Step::EcsRules => self.apply_ecs_rules(&mut first, decoded),
-                _ if self.get_enriched(&first).enrichment.is_empty() => break,
+                Step::StarterAndSigma => {
+                    self.apply_starter_layer(&mut first, decoded).map(|()| self.apply_sigma(&mut first, decoded))
+                }
+                _ if self.get_enriched(&first).enrichment.is_empty() => return Ok(first),
                 Step::IntelHits(role) => self.apply_intel_layer(&mut first, Some(role)),
                 Step::IntelLogin => self.apply_intel_layer(&mut first, None),
             };
@@ -86,7 +77,6 @@ impl<'r> Evaluation<'r, '_> {
         for further in &mut first.further {
             let subject = further.event.enrichment.subject.clone();
             further.enrichment = Enrichment { subject, ..first.enrichment.clone() };
-            further.ecs = first.ecs.clone();
         }
         Ok(first)
     }
@@ -112,7 +102,6 @@ impl<'r> Evaluation<'r, '_> {
     fn begin_sigma(&mut self) -> SigmaRun<'_> {
         SigmaRun {
             rules: &self.ruleset.sigma,
-            products: &self.ruleset.products,
             cache: &mut self.caches.sigma,
             memory: self.memory,
             limit: &mut self.limit,
@@ -123,15 +112,7 @@ impl<'r> Evaluation<'r, '_> {
     fn judge_first_layer(&mut self, decoded: &mut Decoded) -> Result<Verdict, Wait> {
         self.accumulate(decoded)?;
         self.enrich(&mut decoded.event, None);
-        if decoded.event.ecs.is_some() {
-            Arc::make_mut(&mut decoded.event).ecs = None; // They may be those of another ruleset.
-        }
-        if self.ruleset.reads_ecs {
-            let ecs = self.normalize_aside(decoded);
-            Arc::make_mut(&mut decoded.event).ecs = Some(ecs);
-        }
         let verdict = self.judge_tree(&self.ruleset.roots, decoded, None)?;
-        self.progress.first_meaning = self.progress.starter_meaning.take().unwrap_or_default();
         Ok(verdict.unwrap_or_else(|| Verdict::without_rule(decoded.event.clone())))
     }
 
@@ -144,7 +125,7 @@ impl<'r> Evaluation<'r, '_> {
     }
 
     /// Return the verdict of the rules below `roots`; None if no rule but that of the first layer matches.
-    pub(super) fn judge_tree(
+    fn judge_tree(
         &mut self,
         roots: &[usize],
         decoded: &mut Decoded,
@@ -159,7 +140,6 @@ impl<'r> Evaluation<'r, '_> {
             Some(rule) => Some(self.build_verdict(&mut walk, rule)?),
             None => None,
         };
-        self.progress.starter_meaning = Some(walk.meaning);
         self.keep_fact(walk);
         Ok(verdict)
     }
@@ -171,11 +151,7 @@ impl<'r> Evaluation<'r, '_> {
     /// Add the starter's verdict to `first`, or put it in its place. After a wait, `first` is unchanged.
     fn apply_starter_layer(&mut self, first: &mut Verdict, decoded: &mut Decoded) -> Result<(), Wait> {
         let ruleset = self.ruleset;
-        let Some(layer) = &ruleset.starter else {
-            self.note_starter_form(&decoded.event);
-            self.progress.starter_meaning = Some(self.progress.first_meaning);
-            return Ok(());
-        };
+        let Some(layer) = &ruleset.starter else { return Ok(()) };
         let first_rule = first.rule.as_ref().and_then(|info| ruleset.find_rule(info));
         if let Some(silence) = first_rule.filter(|rule| rule.silences_starter) {
             if first.is_count() || self.knowledge.is_some() {
@@ -212,9 +188,6 @@ impl<'r> Evaluation<'r, '_> {
     ) -> Result<Verdict, Wait> {
         let roots = if first_rule.is_none() { &layer.open_roots } else { &layer.roots };
         let (tries_first, own) = self.list_starter_forms(layer, first)?;
-        if let Some(verdict) = self.judge_mapped_login(layer, first, own.as_ref(), first_rule)? {
-            return Ok(verdict);
-        }
         if tries_first {
             // The marks of the first layer's counts do not hold here.
             let mut copy = (first_rule.is_some() || own.is_some()).then(|| first.clone());
@@ -232,39 +205,32 @@ impl<'r> Evaluation<'r, '_> {
         let verdict =
             self.judge_tree(roots, &mut own, first_rule)?.unwrap_or_else(|| Verdict::without_rule(own.event.clone()));
         self.note_starter_form(&own.event);
-        let keeps_decoding =
-            first_rule.is_none() && first.decoder.is_some() && !has_same_decoder(&first.event, &own.event);
+        let keeps_decoding = first_rule.is_none() && first.decoder.is_some() && !has_same_decoder(first, &own);
         Ok(if keeps_decoding && verdict.level() == 0 { Verdict::without_rule(first.event.clone()) } else { verdict })
     }
 
     /// Return True if the starter rules try the first layer's decoding, and the own decoding that they try after it.
     fn list_starter_forms(&mut self, layer: &StarterLayer, first: &Decoded) -> Result<(bool, Option<Decoded>), Wait> {
-        let Some(mut own) = self.decode_for_starter(layer, first) else { return Ok((true, None)) };
+        let is_own = layer.is_base && first.decoder.as_ref().is_none_or(|decoder| decoder.is_starter);
+        if is_own || queue::is_module(first.event.queue) {
+            return Ok((true, None));
+        }
+        let own = self.begin_decoding(true).decode(&first.arrival).ok();
+        let Some(mut own) = own.filter(|own| own.decoder.is_some() && own.event.category != FORWARDED) else {
+            return Ok((true, None));
+        };
+        Arc::make_mut(&mut own.event).profile = first.event.profile.clone(); // The roster may have changed since.
         self.accumulate(&mut own)?;
         self.enrich(&mut own.event, Some(&first.event));
         // The site wrote such a decoder for the starter rules; see `StarterLayer.accepts_site_decoder` in Python.
         let is_accepted =
             |name| layer.is_base && (layer.decoder_names.contains(name) || first.event.category != SYSLOG);
         let tries_first = first.decoder.as_ref().is_some_and(|decoder| is_accepted(&decoder.info.name));
-        Ok((tries_first && !has_same_decoder(&first.event, &own.event), Some(own)))
-    }
-
-    /// Return the event as the starter's decoders read it; None if they do not, or have made `first`.
-    pub(super) fn decode_for_starter(&mut self, layer: &StarterLayer, first: &Decoded) -> Option<Decoded> {
-        let is_own = layer.is_base && first.decoder.as_ref().is_none_or(|decoder| decoder.is_starter);
-        if is_own || queue::is_module(first.event.queue) {
-            return None;
-        }
-        let own = self.begin_decoding(true).decode(&first.arrival).ok();
-        let mut own = own.filter(|own| own.decoder.is_some() && own.event.category != FORWARDED)?;
-        let event = Arc::make_mut(&mut own.event);
-        event.profile = first.event.profile.clone(); // The roster may have changed since.
-        event.ecs = first.event.ecs.clone();
-        Some(own)
+        Ok((tries_first && !has_same_decoder(first, &own), Some(own)))
     }
 
     /// Add `second` to the further verdicts of `first`. It stays an alert only if it says more.
-    pub(super) fn add_starter_verdict(&mut self, first: &mut Verdict, mut second: Verdict) -> Result<(), Wait> {
+    fn add_starter_verdict(&mut self, first: &mut Verdict, mut second: Verdict) -> Result<(), Wait> {
         let is_reported =
             first.is_alert || (first.is_recorded && first.rule.as_ref().is_some_and(|rule| rule.is_logged));
         let mut level = if is_reported { first.level() } else { 0 };
@@ -273,10 +239,6 @@ impl<'r> Evaluation<'r, '_> {
         }
         let Some(rule) = second.rule.as_ref().and_then(|info| self.ruleset.find_rule(info)) else { return Ok(()) };
         if second.is_alert && second.is_count() && !rule.crosses_agents() {
-            // The alert about one event does not report a series, so any higher count says more.
-            if !first.is_count() && level < second.level() {
-                level = 0;
-            }
             level = level.max(find_reported_count(&mut self.memory.table, &second.event));
         }
         if level != 0 && second.level() < level + rule.min_gain {
@@ -325,10 +287,9 @@ impl<'r> Evaluation<'r, '_> {
         let mut event = fact.event.clone();
         Arc::make_mut(&mut event).counted = Counted { log_span_s: fact.event.counted.log_span_s, ..Counted::default() };
         // The reporting node may be restricted, so only this node's roster names the customer.
-        self.options.roster.describe_sender(Arc::make_mut(&mut event));
+        Arc::make_mut(&mut event).profile = self.options.roster.find(&fact.event.agent_id);
         self.customer = event.customer_number();
         self.enrich(&mut event, None);
-        Arc::make_mut(&mut event).ecs = self.ruleset.reads_ecs.then(|| self.normalize_fact(&fact.event));
         let verdict = if fact.is_for_sigma {
             self.memory.losses.unknown_rules += u64::from(self.ruleset.sigma.is_empty());
             self.begin_sigma().count_fact(&event)?
@@ -337,8 +298,7 @@ impl<'r> Evaluation<'r, '_> {
         };
         let name = format!("{} {token}", verdict.rule.as_ref()?.id);
         let correlation_key = encode_hex(&digest(name.as_bytes(), CORRELATION_KEY_BYTES)).into();
-        let ecs = event.ecs.clone().or_else(|| Some(self.normalize_fact(&fact.event)));
-        Some(Verdict { correlation_key, ecs, is_added: true, enrichment: event.enrichment.clone(), ..verdict })
+        Some(Verdict { correlation_key, is_added: true, enrichment: event.enrichment.clone(), ..verdict })
     }
 
     fn count_in_tree(&mut self, fact: &Fact, event: &mut Arc<Event>) -> Result<Option<Verdict>, Wait> {
@@ -380,6 +340,6 @@ impl<'r> Evaluation<'r, '_> {
     }
 }
 
-pub(super) fn has_same_decoder(one: &Event, other: &Event) -> bool {
+fn has_same_decoder(one: &Decoded, other: &Decoded) -> bool {
     one.decoder.as_ref().map(Arc::as_ptr) == other.decoder.as_ref().map(Arc::as_ptr)
 }

@@ -19,7 +19,6 @@ pub mod draft;
 pub mod gate;
 mod intel_layer;
 mod layers;
-mod normalization;
 pub mod tally;
 pub mod trace;
 mod walk;
@@ -207,8 +206,7 @@ impl Analyzer {
     pub fn count_earlier_events(&self, memory: &Memory, rule_number: usize, event: &Event) -> Option<usize> {
         let rule = self.ruleset.rules.get(rule_number)?;
         let plan = self.local_plans.find(rule).or_else(|| self.shared_plans.find(rule))?;
-        let counted =
-            list_counted(&memory.table, plan, rule.search.as_ref()?, rule.info.level, event, &self.ruleset.products);
+        let counted = list_counted(&memory.table, plan, rule.search.as_ref()?, rule.info.level, event);
         let is_own = |serial, log| self.caches.last_serials.contains(serial) && log == &event.full_log;
         Some(counted.iter().filter(|sighting| !is_own(&sighting.serial, &sighting.log)).count())
     }

@@ -77,24 +77,13 @@ impl Analyzer {
             }
         }
         let ruleset = evaluation.ruleset;
-        let is_mapped = ruleset.products.is_mapped_by_site(&verdict.event);
-        let leads_to_path = |root: &&usize| {
-            ruleset.nodes[**root].children.iter().any(|top| path.contains(&ruleset.nodes[top.node].rule))
-        };
-        let own_roots = ruleset
-            .starter
-            .iter()
-            .flat_map(|layer| layer.login_roots.iter().filter(|_| is_mapped).chain(&layer.ecs_roots));
-        let own_roots: Vec<usize> = own_roots.filter(leads_to_path).copied().collect();
         let roots = match &ruleset.starter {
-            _ if !own_roots.is_empty() => own_roots,
             Some(layer) if verdict.is_added && verdict.layer == Layer::Starter => layer.roots.clone(),
             Some(layer) => [&ruleset.roots[..], &layer.open_roots].concat(),
             None => ruleset.roots.clone(),
         };
         let mut event = verdict.event.clone();
         Arc::make_mut(&mut event).profile = evaluation.options.roster.find(&verdict.event.agent_id);
-        Arc::make_mut(&mut event).ecs = verdict.ecs.clone();
         evaluation.enrich(&mut event, None);
         let mut walk = Walk::new(&mut evaluation, &mut event, Role::Retrace(path), None);
         _ = evaluation.find_below_roots(&mut walk, &roots);

@@ -12,12 +12,12 @@ use super::Evaluation;
 use super::gate::{Evidence, Fact, Wait};
 use super::trace::{Refusal, RuleTry};
 use crate::decoders::tree::Decoder;
-use crate::ecs::products::Meaning;
 use crate::event::Event;
 use crate::memory::IgnorePeriod;
 use crate::memory::first_seen::{add_customer, build_rule_line};
+use crate::memory::log_times::find_excess_span;
 use crate::memory::sprays::count_attempt;
-use crate::memory::windows::{Sighting, add_event, describe_journey, end_count, find_log_span_s, list_counted};
+use crate::memory::windows::{Sighting, add_event, describe_journey, end_count, list_counted};
 use crate::patterns::literal::{PreparedLog, Subject};
 use crate::rules::conditions::{SeenField, passes_all};
 use crate::rules::counts::{Plan, Plans, Search};
@@ -37,8 +37,6 @@ pub enum Role<'w> {
     Fact(Option<&'w Bytes>),
     /// The search that explains a verdict. It leaves the memory alone; see `Analyzer::retrace`.
     Retrace(&'w HashSet<usize>),
-    /// The search that only collects aliases and a meaning. No rule that remembers events matches.
-    Aside,
 }
 
 /// The state of one search.
@@ -63,8 +61,6 @@ pub struct Walk<'r, 'w> {
     pub fact: Option<Fact>,
     /// The senders of the events that the firing rules have counted.
     pub counted_senders: Vec<Bytes>,
-    /// That of the rules on the way to the result, down to the first one that remembers events.
-    pub meaning: Meaning,
 }
 
 impl<'r, 'w> Walk<'r, 'w> {
@@ -89,7 +85,6 @@ impl<'r, 'w> Walk<'r, 'w> {
             passed: Vec::new(),
             fact: None,
             counted_senders: Vec::new(),
-            meaning: Meaning::default(),
         }
     }
 
@@ -165,7 +160,7 @@ impl<'r> Evaluation<'r, '_> {
             walk.above = Some(rule);
             if let Some(found) = self.find_rule(walk, child.node)? {
                 walk.parent.get_or_insert(rule);
-                self.note_rule(walk, rule);
+                self.note_rule(rule);
                 let search = ruleset.rules[ruleset.nodes[child.node].rule].search.as_ref();
                 if search.is_some_and(|search| search.counts_alone) && rule.info.level > 0 && !rule.is_silent {
                     walk.passed.push(rule);
@@ -178,19 +173,9 @@ impl<'r> Evaluation<'r, '_> {
             walk.exhausted.extend(node.has_many_parents.then_some(number));
             return Ok(None);
         }
-        if !matches!(walk.role, Role::Aside) {
-            self.count_match(rule);
-        }
-        self.note_rule(walk, rule);
+        self.count_match(rule);
+        self.note_rule(rule);
         Ok(Some(rule))
-    }
-
-    /// Remember a rule on the way back from a result. A silence has its own groups, so those of its parents count too.
-    fn note_rule(&mut self, walk: &mut Walk, rule: &Rule) {
-        walk.meaning = if rule.remembers_events() { Meaning::default() } else { walk.meaning.below(rule.meaning) };
-        if self.knowledge.is_some() && !rule.is_intel && !matches!(walk.role, Role::Aside) {
-            self.progress.matched.push(rule.number);
-        }
     }
 
     fn test_stateless(&mut self, walk: &Walk, rule: &Rule) -> Option<Refusal> {
@@ -213,7 +198,6 @@ impl<'r> Evaluation<'r, '_> {
             return Ok(self.test_lookups(walk, rule));
         };
         match walk.role {
-            Role::Aside => return Ok(Some(first_option)),
             Role::Retrace(path) if path.contains(&rule.number) => return Ok(None),
             Role::Retrace(_) => return Ok(self.test_lookups(walk, rule).or(Some(first_option))),
             // A rule that stands in both layers must not meet the event that the first layer has just remembered.
@@ -266,11 +250,7 @@ impl<'r> Evaluation<'r, '_> {
     fn find_counted(&self, rule: &'r Rule, event: &Event) -> Option<(&'r Plan, &'r Search, Vec<Arc<Sighting>>)> {
         let (search, plan) =
             (rule.search.as_ref().filter(|search| search.success_group.is_none())?, self.plans.find(rule)?);
-        Some((
-            plan,
-            search,
-            list_counted(&self.memory.table, plan, search, rule.info.level, event, &self.ruleset.products),
-        ))
+        Some((plan, search, list_counted(&self.memory.table, plan, search, rule.info.level, event)))
     }
 
     fn test_count(&mut self, walk: &mut Walk, rule: &'r Rule) -> Option<&'static str> {
@@ -288,18 +268,9 @@ impl<'r> Evaluation<'r, '_> {
         walk.counted_senders.extend(shown.iter().map(|sighting| sighting.sender.clone()));
         if search.min_speed_kmh.is_some() {
             let event = Arc::make_mut(walk.event);
-            walk.evidence.previous_log =
-                describe_journey(&self.memory.table, plan, search, rule.info.level, event, &self.ruleset.products);
+            walk.evidence.previous_log = describe_journey(&self.memory.table, plan, search, rule.info.level, event);
         }
-        end_count(
-            &mut self.memory.table,
-            plan,
-            search,
-            rule.info.level,
-            Arc::make_mut(walk.event),
-            &counted,
-            &self.ruleset.products,
-        );
+        end_count(&mut self.memory.table, plan, search, rule.info.level, Arc::make_mut(walk.event), &counted);
         None
     }
 
@@ -307,13 +278,14 @@ impl<'r> Evaluation<'r, '_> {
     fn find_guessed_account(&mut self, walk: &mut Walk, rule: &'r Rule) -> Option<()> {
         let (search, plan) = (rule.search.as_ref()?, self.plans.find(rule)?);
         let is_success = search.success_group.as_ref()?.test(Subject::new(&walk.above?.info.groups), &mut self.limit);
-        let earlier =
-            count_attempt(&mut self.memory.table, plan, search, walk.event, is_success, &self.ruleset.products)?;
+        let earlier = count_attempt(&mut self.memory.table, plan, search, walk.event, is_success)?;
         walk.evidence.previous = earlier.iter().take(MAX_PREVIOUS_LOGS).map(|sighting| sighting.log.clone()).collect();
         if search.crosses_agents {
             walk.counted_senders.extend(earlier.iter().map(|sighting| sighting.sender.clone()));
         }
-        let span_s = find_log_span_s(&earlier, walk.event, search, &self.ruleset.products);
+        let logs = earlier.iter().map(|sighting| (&sighting.sender[..], &sighting.log[..]));
+        let own = (&walk.event.sender_id()[..], &walk.event.full_log[..]);
+        let span_s = find_excess_span(logs.chain([own]), search.timeframe_s, walk.event.at);
         Arc::make_mut(walk.event).counted.log_span_s = span_s;
         Some(())
     }
@@ -326,7 +298,7 @@ impl<'r> Evaluation<'r, '_> {
             Role::Fact(line) => line.cloned(),
             Role::Local(Some(decoder)) if self.gate.is_some() => self.build_line_once(event, decoder, rule),
             Role::Local(Some(decoder)) => self.memory.build_line(event, decoder),
-            Role::Local(None) | Role::Retrace(_) | Role::Aside => None,
+            Role::Local(None) | Role::Retrace(_) => None,
         };
         match (line.map(|line| add_customer(event, line)), &mut self.gate) {
             (None, _) => Ok(event.is_first_seen == Some(true)),
@@ -449,9 +421,8 @@ impl<'r> Evaluation<'r, '_> {
             // The marks of private windows do not hold for the others, so they get a sighting of their own.
             let mut sightings = [None, None];
             for (plan, search) in plans {
-                let sighting = sightings[usize::from(plan.is_private)].get_or_insert_with(|| {
-                    Sighting::new(walk.event, self.memory.table.next_serial(), &self.ruleset.products)
-                });
+                let sighting = sightings[usize::from(plan.is_private)]
+                    .get_or_insert_with(|| Sighting::new(walk.event, self.memory.table.next_serial()));
                 add_event(&mut self.memory.table, plan, search, walk.event, sighting);
             }
             self.caches.last_serials.clear();

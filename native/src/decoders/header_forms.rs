@@ -85,9 +85,9 @@ static DEVICE: Fixed = Fixed::anchored_from(|| {
     // rsyslog takes the start of a second time for a program, and adds a blank.
     let second_time = r"(?:(?:[\w.-]++ )?\d{4}-\d\d-\d\dT\d\d: ?[\d:.,Z+-]++ )?";
     let host = format_host() + r"(?:(?: [\w-]++){1,3}(?= CEF:0\|Ubiquiti))?"; // a UniFi name may contain blanks
-    // CEF, LEEF, Cisco, H3C and Huawei, FortiGate, Check Point, PAN-OS, MikroTik
+    // CEF, LEEF, Cisco, FortiGate, Check Point, PAN-OS, MikroTik
     let format = concat!(
-        r"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|%%\d\d[A-Z]|(?:date|logver|timestamp|eventtime)=\d|devname=",
+        r"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|(?:date|logver|timestamp|eventtime)=\d|devname=",
         r"|time=\d++[|:]|\d*+,\d{4}/\d\d/|[a-z0-9]++,(?:info|warning|error)[, ])"
     );
     let time = format!(r"(?:[*.]?({RFC3339}|{RFC3164}){time_end}{second_time})?");

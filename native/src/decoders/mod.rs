@@ -131,11 +131,11 @@ impl<'a> Decoding<'a> {
             event.hostname = host;
         } else if arrival.queue == queue::NETWORK {
             event.hostname = if self.reads_more_headers { origin } else { self.short_name }.clone();
-            event.header_host = (self.reads_more_headers || event.timestamp.is_some()).then(|| origin.clone());
+            event.header_host = event.timestamp.as_ref().map(|_| origin.clone());
         } else {
             event.hostname = self.short_name.clone();
         }
-        self.roster.describe_sender(&mut event);
+        event.profile = self.roster.find(&event.agent_id);
         Ok((event, header.follows_byte))
     }
 

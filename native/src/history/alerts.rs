@@ -13,7 +13,6 @@ use regex::bytes::Regex;
 use super::members::{Members, list_elements, to_text};
 use super::{Column, ColumnType, MAX_MS, Value, find_column};
 use crate::decoders::windows_values::{replace_quoted_values, unescape_value};
-use crate::ecs::{MAX_NUMBER, to_number};
 use crate::event::{LOCAL_AGENT, MAX_DYNAMIC_FIELDS};
 use crate::iso_time::IsoTime;
 use crate::json::{self, Json};
@@ -21,7 +20,6 @@ use crate::system::find_utc_offset_s;
 use crate::text::{self, detach};
 
 const WINDOWS: &str = "data.win";
-const NORMALIZED: &str = "normalized";
 /// A longer description keeps its escapes, because the search for quoted values is not linear.
 const MAX_PLAIN_DESCRIPTION_BYTES: usize = 4_096;
 
@@ -38,7 +36,6 @@ fn compile(pattern: &str) -> Regex {
 struct Source {
     member: usize,
     is_windows: bool,
-    is_normalized: bool,
 }
 
 #[derive(Debug)]
@@ -48,10 +45,6 @@ pub(super) struct AlertReader {
     windows_member: usize,
     mark_member: usize,
     manager_member: usize,
-    normalized_member: usize,
-    time_column: usize,
-    sequence_column: usize,
-    is_normalized_column: usize,
     agent_column: usize,
     description_column: usize,
 }
@@ -59,20 +52,12 @@ pub(super) struct AlertReader {
 impl AlertReader {
     pub fn new(columns: &[Column]) -> Self {
         let mut members = Members::new();
-        let mut to_source = |path: &String| Source {
-            member: members.add(path),
-            is_windows: path.starts_with(WINDOWS),
-            is_normalized: path.starts_with(NORMALIZED),
-        };
+        let mut to_source = |path: &String| Source { member: members.add(path), is_windows: path.starts_with(WINDOWS) };
         Self {
             columns: columns.iter().map(|own| (own.kind, own.members.iter().map(&mut to_source).collect())).collect(),
             windows_member: members.add(WINDOWS),
             mark_member: members.add("has_escapes"),
             manager_member: members.add("manager"),
-            normalized_member: members.add(NORMALIZED),
-            time_column: find_column(columns, "@timestamp"),
-            sequence_column: find_column(columns, "event.sequence"),
-            is_normalized_column: find_column(columns, "is_normalized"),
             agent_column: find_column(columns, "agent.id"),
             description_column: find_column(columns, "rule.description"),
             members,
@@ -89,21 +74,11 @@ impl AlertReader {
             to_text(json).map(|text| if is_escaped { Vec::from(unescape_value(&text)).into() } else { text })
         };
         let mut row = Vec::with_capacity(self.columns.len());
-        let is_normalized = found[self.normalized_member].is_some_and(|json| json.starts_with(b"{"));
-        for (place, (kind, sources)) in self.columns.iter().enumerate() {
-            let has_one_source = is_normalized && sources.first().is_some_and(|source| source.is_normalized);
-            let sources = if has_one_source { &sources[..1] } else { &sources[..] };
+        for (kind, sources) in &self.columns {
             let mut texts = sources.iter().filter_map(read_text);
             let value = match kind {
-                _ if place == self.is_normalized_column => Some(Value::Number(is_normalized.into())),
-                _ if place == self.time_column => Some(Value::Number(to_time_us(&texts.next()?)?)),
-                _ if place == self.sequence_column => {
-                    Some(Value::Number(texts.next().and_then(|id| to_sequence(&id)).unwrap_or(0)))
-                }
-                ColumnType::Time => texts.next().and_then(|time| to_time_us(&time)).map(Value::Number),
-                ColumnType::Int64 => {
-                    texts.find_map(|number| text::parse(&to_number(detach(&number), MAX_NUMBER)?)).map(Value::Number)
-                }
+                ColumnType::Time => Some(Value::Number(to_time_us(&texts.next()?)?)),
+                ColumnType::Int64 => Some(Value::Number(texts.next().and_then(|id| to_sequence(&id)).unwrap_or(0))),
                 ColumnType::Int32 => texts.next().and_then(|number| to_integer(&number)).map(Value::Number),
                 ColumnType::Text => texts.next().map(Value::Text),
                 ColumnType::LongText => Some(Value::Text(record.into())),

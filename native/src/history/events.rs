@@ -7,14 +7,13 @@ use rmp::{Marker, decode};
 
 use super::index::has_all_texts;
 use super::{Column, ColumnType, MAX_MS, Value, find_column};
-use crate::ecs::Key;
-use crate::records::spool::{BASE64_DIGITS, FIRST_NODE_TAG, FIXED_KEYS, NODE_COLUMNS, to_stored_text};
+use crate::records::spool::{BASE64_DIGITS, to_stored_text};
 use crate::text::{self, is_number, parse_hex};
 
 /// The columns of an event's source and of its verdict, in the spool's order.
 const SOURCE: [&str; 4] = ["event.origin", "agent.id", "agent.name", "log.file.path"];
 const RULE: [&str; 4] = ["rule.id", "rule.level", "rule.groups", "threat.technique.id"];
-const VERDICT: [&str; 5] = ["rule.description", "event.queue", "log.syslog.appname", "decoder.name", "decoder.parent"];
+const VERDICT: [&str; 5] = ["rule.description", "event.queue", "process.name", "decoder.name", "decoder.parent"];
 const LONG_TEXTS: [&str; 2] = ["event.original", "fields"];
 
 /// The start of a record's line.
@@ -75,40 +74,20 @@ pub(super) struct EventReader {
     rule: [usize; 4],
     verdict: [usize; 5],
     long_texts: [usize; 2],
-    /// The short texts behind the source and the verdict.
+    /// All other columns. They take the short texts behind the source and the verdict, in their order.
     others: Vec<(usize, ColumnType)>,
-    /// The column of each tag.
-    tagged: Vec<Option<(usize, ColumnType)>>,
-    program: usize,
-    process: usize,
-    start: usize,
-    is_normalized: usize,
 }
 
 impl EventReader {
     pub fn new(columns: &[Column]) -> Self {
         let find = |name| find_column(columns, name);
-        let find_typed = |name| (find(name), columns[find(name)].kind);
-        let mut tagged = vec![None; 256];
-        let keys = Key::list_all().map(|key| (key as u8, key.name()));
-        for (tag, name) in keys.chain((FIRST_NODE_TAG..).zip(NODE_COLUMNS)) {
-            tagged[usize::from(tag)] = Some(find_typed(name));
-        }
-        Self {
-            width: columns.len(),
-            time: find("@timestamp"),
-            sequence: find("event.sequence"),
-            source: SOURCE.map(find),
-            rule: RULE.map(find),
-            verdict: VERDICT.map(find),
-            long_texts: LONG_TEXTS.map(find),
-            others: ["host.hostname"].into_iter().chain(FIXED_KEYS.map(Key::name)).map(find_typed).collect(),
-            tagged,
-            program: find("log.syslog.appname"),
-            process: find(Key::ProcessName.name()),
-            start: find(Key::Start.name()),
-            is_normalized: find("is_normalized"),
-        }
+        let (time, sequence) = (find("@timestamp"), find("event.sequence"));
+        let (source, rule, verdict) = (SOURCE.map(find), RULE.map(find), VERDICT.map(find));
+        let long_texts = LONG_TEXTS.map(find);
+        let known = [&[time, sequence][..], &source, &rule, &verdict, &long_texts].concat();
+        let others = (0..columns.len()).filter(|place| !known.contains(place));
+        let others = others.map(|place| (place, columns[place].kind)).collect();
+        Self { width: columns.len(), time, sequence, source, rule, verdict, long_texts, others }
     }
 
     /// Return the number of values in a row.
@@ -121,8 +100,7 @@ impl EventReader {
         let mut body = Unpacker(body);
         body.array_of(4)?;
         body.array_of(head.events).filter(|()| head.events > 0)?;
-        let mut values = Vec::new();
-        values.resize_with(head.events * self.width, || Value::Null);
+        let mut values = vec![Value::Null; head.events * self.width];
         for (row, sequence) in values.chunks_mut(self.width).zip(head.sequence..) {
             row[self.time] = Value::Number(body.integer().filter(|time_us| (0..=MAX_MS * 1_000).contains(time_us))?);
             row[self.sequence] = Value::Number(sequence);
@@ -155,26 +133,10 @@ impl EventReader {
             row[place] = verdict.text()?;
         }
         for &(place, kind) in &self.others {
-            row[place] = body.value(kind)?;
-        }
-        if verdict.0.is_empty() {
-            // Release 0.5.0 has written this event.
-            row[self.process] = row[self.program].clone();
-            return Some(());
-        }
-        self.read_tagged_values(verdict, row)
-    }
-
-    fn read_tagged_values<'a>(&self, mut rest: Unpacker<'a>, row: &mut [Value<'a>]) -> Option<()> {
-        row[self.is_normalized] = Value::Number(1);
-        if !rest.take_nil() {
-            row[self.start] = Value::Number(1_000 * rest.integer().filter(|time_ms| (0..=MAX_MS).contains(time_ms))?);
-        }
-        while let Some(&[tag]) = rest.take(1) {
-            match self.tagged[usize::from(tag)] {
-                Some((place, kind)) => row[place] = rest.value(kind)?,
-                None => _ = rest.bytes()?, // A later release may have more fields.
-            }
+            row[place] = match body.text()? {
+                Value::Text(text) if kind == ColumnType::Hashes => Value::from_hashes(&text),
+                value => value,
+            };
         }
         Some(())
     }
@@ -222,16 +184,6 @@ impl<'a> Unpacker<'a> {
 
     fn text(&mut self) -> Option<Value<'a>> {
         Some(if self.take_nil() { Value::Null } else { Value::Text(to_stored_text(self.bytes()?)) })
-    }
-
-    /// Read a text as a value of a column's type.
-    fn value(&mut self, kind: ColumnType) -> Option<Value<'a>> {
-        match (kind, self.text()?) {
-            (ColumnType::Text, value) | (_, value @ Value::Null) => Some(value),
-            (ColumnType::Hashes, Value::Text(text)) => Some(Value::from_hashes(&text)),
-            (ColumnType::Int64, Value::Text(digits)) => text::parse(&digits).map(Value::Number),
-            _ => None,
-        }
     }
 
     fn texts(&mut self) -> Option<Value<'a>> {

@@ -51,10 +51,9 @@ fn find_role(kind: Kind, column: &str) -> Option<Role> {
         (Kind::Alerts, "source.ip" | "destination.ip") => Some(Role::Address),
         (Kind::Alerts, _) => None,
         (Kind::Events, "event.original") => Some(Role::Message),
-        // The filters `address`, `user`, `rule` and `rule_group` read these columns. A query uses no index.
-        (Kind::Events, "source.ip" | "destination.ip" | "source.user.name" | "user.name") => Some(Role::Searched),
-        (Kind::Events, "rule.id" | "rule.groups") => Some(Role::Searched),
-        (Kind::Events, _) => None,
+        (Kind::Events, "fields" | "event.origin" | "agent.id" | "agent.name" | "log.file.path") => None,
+        (Kind::Events, "host.hostname" | "file.path" | "related.hash") => None,
+        (Kind::Events, _) => Some(Role::Searched),
     }
 }
 

@@ -161,8 +161,6 @@ struct Chunk {
     plain_bytes: usize,
     held_bytes: usize,
     bounds: Option<(i64, i64)>,
-    /// The values within the bounds. All others are missing.
-    numbers: usize,
 }
 
 impl Chunk {
@@ -235,7 +233,6 @@ impl ColumnWriter {
             Value::Number(number) => {
                 let (least, most) = self.chunk.bounds.unwrap_or((*number, *number));
                 self.chunk.bounds = Some((least.min(*number), most.max(*number)));
-                self.chunk.numbers += 1;
                 self.plain.extend_from_slice(&number.to_le_bytes());
             }
             Value::Text(text) if self.kind.has_dictionary() => self.push_code(text, on_text),
@@ -332,7 +329,7 @@ impl ColumnWriter {
         fields.extend(has_dictionary.then_some((11, I64(offset))));
         if let Some((least, most)) = chunk.bounds {
             let [least, most] = [least, most].map(|bound| Binary(bound.to_le_bytes().into()));
-            fields.push((12, Struct(vec![(3, I64(chunk.values - chunk.numbers)), (5, most), (6, least)])));
+            fields.push((12, Struct(vec![(3, I64(0)), (5, most), (6, least)])));
         }
         Struct(vec![(2, I64(0)), (3, Struct(fields))])
     }

@@ -55,10 +55,6 @@ enum Scalar<'a> {
 
 type Paths<'a> = &'a [&'a [PathElement<'a>]];
 
-fn in_english(name: &str) -> [PathElement<'_>; 3] {
-    [Key(name), Key("names"), Key("en")]
-}
-
 fn read_text(record: &LookupResult<Mmap>, paths: Paths) -> Option<String> {
     let mut texts = paths.iter().filter_map(|path| record.decode_path::<&str>(path).ok()?);
     texts.find(|text| (1..=MAX_NAME_BYTES).contains(&text.len()) && !text.contains(char::is_control)).map(Into::into)
@@ -75,10 +71,16 @@ fn read_number(record: &LookupResult<Mmap>, paths: Paths) -> Option<f64> {
 impl Place {
     /// Take the country, the city and the owner from a record, unless an earlier record has given them.
     fn fill(&mut self, record: &LookupResult<Mmap>) {
-        let location = Key("location");
-        self.fill_country_and_owner(record);
+        let (names, english, location) = (Key("names"), Key("en"), Key("location"));
+        let in_english = |name| [Key(name), names.clone(), english.clone()];
+        if self.country_code.is_none() {
+            let paths: Paths = &[&[Key("country"), Key("iso_code")], &[Key("country_code")], &[Key("country")]];
+            self.country_code = read_text(record, paths).filter(|code| code.len() == 2);
+            let name = read_text(record, &[&in_english("country"), &[Key("country_name")], &[Key("country")]]);
+            self.country_name = name.filter(|name| name.len() > 2);
+        }
         if self.location.is_none() && self.city.is_none() {
-            let subdivision = [Key("subdivisions"), Index(0), Key("names"), Key("en")];
+            let subdivision = [Key("subdivisions"), Index(0), names.clone(), english.clone()];
             self.region = read_text(record, &[&subdivision, &[Key("region")], &[Key("state1")]]);
             self.city = read_text(record, &[&in_english("city"), &[Key("city")]]);
             let read_degrees = |name, short_name, max: f64| {
@@ -87,15 +89,6 @@ impl Place {
             };
             self.location = read_degrees("latitude", "lat", 90.0).zip(read_degrees("longitude", "lng", 180.0));
             self.radius_km = read_number(record, &[&[location, Key("accuracy_radius")]]).map_or(0.0, |km| km.max(0.0));
-        }
-    }
-
-    fn fill_country_and_owner(&mut self, record: &LookupResult<Mmap>) {
-        if self.country_code.is_none() {
-            let paths: Paths = &[&[Key("country"), Key("iso_code")], &[Key("country_code")], &[Key("country")]];
-            self.country_code = read_text(record, paths).filter(|code| code.len() == 2);
-            let name = read_text(record, &[&in_english("country"), &[Key("country_name")], &[Key("country")]]);
-            self.country_name = name.filter(|name| name.len() > 2);
         }
         if self.as_number.is_none() {
             self.as_number =
@@ -171,19 +164,13 @@ impl Peer {
 
     /// Return the place; None if no database knows the address.
     pub fn find_place(&self) -> Option<&Place> {
-        self.place.get_or_init(|| self.look_up(Place::fill)).as_ref()
-    }
-
-    /// Return only those parts of the place that each stored event has, because the others take longer.
-    pub fn find_country_and_owner(&self) -> Option<Place> {
-        self.look_up(Place::fill_country_and_owner)
-    }
-
-    fn look_up(&self, fill: impl Fn(&mut Place, &LookupResult<Mmap>)) -> Option<Place> {
-        let mut place = Place::default();
-        // The usual error is an IPv6 address for a file of IPv4. A file is verified when it is installed.
-        let records = self.databases.iter().filter_map(|database| database.lookup(self.address).ok());
-        records.filter(LookupResult::has_data).for_each(|record| fill(&mut place, &record));
-        (place != Place::default()).then_some(place)
+        let look_up = || {
+            let mut place = Place::default();
+            // The usual error is an IPv6 address for a file of IPv4. A file is verified when it is installed.
+            let records = self.databases.iter().filter_map(|database| database.lookup(self.address).ok());
+            records.filter(LookupResult::has_data).for_each(|record| place.fill(&record));
+            (place != Place::default()).then_some(place)
+        };
+        self.place.get_or_init(look_up).as_ref()
     }
 }

@@ -18,7 +18,6 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use indexmap::IndexMap;
 
-use crate::ecs::time::OwnTime;
 use crate::event::{Event, LOCAL_AGENT, Static};
 use crate::roster::{CustomerNumber, SITE};
 use crate::rules::{Rule, Ruleset};
@@ -67,8 +66,8 @@ pub enum Value {
 pub struct SigmaGroup {
     /// The time of each counted event, value or rule, oldest first.
     pub entries: IndexMap<GroupEntry, f64>,
-    /// The time, sender, log and own time of the first event and the last ones, in the order of their arrival.
-    pub evidence: Vec<(f64, Bytes, Bytes, Option<OwnTime>)>,
+    /// The time, sender and log of the first event and the last ones, in the order of their arrival.
+    pub evidence: Vec<(f64, Bytes, Bytes)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -286,14 +285,6 @@ impl Memory {
         }
         is_first
     }
-}
-
-/// Return the index of the record that a full count drops, after a fetched one was sorted in before `place`.
-///
-/// The neighbors of that record stay, and so do the newest records that the rule needs.
-pub fn choose_surplus(length: usize, place: usize, needed: usize) -> Option<usize> {
-    let is_among_oldest = place <= needed + MAX_LATE_EVENTS / 2;
-    (length > 2 * needed + MAX_LATE_EVENTS).then(|| if is_among_oldest { length - needed - 2 } else { 0 })
 }
 
 fn make_log_key(host: &[u8], rule_id: i64) -> Key {

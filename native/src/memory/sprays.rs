@@ -4,15 +4,13 @@
 //! run of failures at a shared address takes it back. The rule enters each event while it tests it,
 //! because only its parent tells the outcome. Source: docs/writing-rules.md.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Value;
 use super::table::{Table, Terms, rate_count};
 use super::windows::{Row, Sighting, Window};
-use super::{MAX_LATE_EVENTS, Value};
-use crate::ecs::products::Products;
 use crate::event::{Event, LOCAL_AGENT, Static};
 use crate::rules::counts::{Plan, Search};
 use crate::text::{constant, detach};
@@ -90,7 +88,6 @@ pub fn count_attempt(
     search: &Search,
     event: &mut Arc<Event>,
     is_success: bool,
-    products: &Products,
 ) -> Option<Vec<Arc<Sighting>>> {
     if search.crosses_agents && event.agent_id == LOCAL_AGENT && event.is_from_network() {
         return None; // a rule without `<global_frequency/>` counts all these senders together
@@ -101,12 +98,10 @@ pub fn count_attempt(
         Some(Value::Window(window)) if window.rows.iter().all(|row| row.1.len() == 2) => window,
         _ => Window::new(&key),
     };
-    let mut distant =
-        window.take_rows(|row| row.0.at.abs_diff(event.read_at() as i64) > search.timeframe_s.unsigned_abs());
-    if event.is_fetched() {
-        // A late record can lie between two rows of one user.
-        let mut users = HashSet::new();
-        distant.extend(window.take_rows(|row| !users.insert(get_user(row).to_ascii_lowercase())));
+    while let Some(index) =
+        window.rows.iter().position(|row| row.0.at.abs_diff(event.read_at() as i64) > search.timeframe_s.unsigned_abs())
+    {
+        window.remove(index);
     }
     let known = window.rows.iter().position(|row| get_user(row).eq_ignore_ascii_case(&user));
     let before = known.map(|index| get_state(&window.rows[index]));
@@ -123,7 +118,7 @@ pub fn count_attempt(
     let mut sighting = match known {
         // A failure does not renew an old success.
         Some(index) if !is_success && !has_failed(&window.rows[index]) => window.rows[index].0.clone(),
-        _ => Sighting::new(event, serial, products),
+        _ => Sighting::new(event, serial),
     };
     if let Some(index) = known.or((window.rows.len() >= frequency + MAX_FURTHER_USERS).then_some(0)) {
         window.remove(index);
@@ -145,7 +140,6 @@ pub fn count_attempt(
     let earlier = guessed.map(|index| {
         let users = bstr::join(", ", window.rows.iter().rev().filter(|row| is_unreported(row)).map(get_user));
         let event = Arc::make_mut(event);
-        event.replaced_user = event.get_static(Static::Dstuser).or(event.get_static(Static::Srcuser)).cloned();
         event.set_static(Static::Dstuser, detach(get_user(&window.rows[index])));
         event.add_internal("spray.users", users.into());
         let (sighting, values) = window.rows[index].clone();
@@ -158,13 +152,8 @@ pub fn count_attempt(
     if is_office && is_first_error && window.rows.iter().all(|row| get_state(row) != FAILED_OFTEN) {
         Arc::make_mut(event).add_internal("spray.excuse", constant("typing"));
     }
-    if event.is_fetched() {
-        // The records of other time frames still wait for their neighbors.
-        distant.retain(|row| row.0.at >= event.late_window_start() - search.timeframe_s);
-        let room = (frequency + MAX_FURTHER_USERS + MAX_LATE_EVENTS).saturating_sub(window.rows.len());
-        distant.into_iter().rev().take(room).for_each(|row| window.insert(0, row));
-    }
-    let expires_at = event.at + event.late_window_s + search.timeframe_s as f64 + 1.0;
+    window.unsaved = None;
+    let expires_at = event.at + search.timeframe_s as f64 + 1.0;
     let worth = if failed > 1 { rate_count(failed, frequency) } else { ORDINARY_WORTH };
     let terms = Terms { sender: event.sender_id(), size: window.size, at: event.at, expires_at, worth };
     table.put(&key, Value::Window(window), terms);

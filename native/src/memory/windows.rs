@@ -9,8 +9,7 @@
 //! differs: all its rules and agents share one list of `memory_size` events.
 //!
 //! Events count by the time of their reading. After an outage each agent sends its backlog in turn, so a window across
-//! agents sorts late events in, and keeps them until an event comes that is not late. Each window sorts the
-//! records of a collector in, and keeps them for the collector's late window.
+//! agents sorts late events in, and keeps them until an event comes that is not late.
 //! Source: docs/protocol/rules.md 5.1, 5.3 to 5.5; docs/decisions/054-late-events.md.
 
 use std::collections::{HashMap, VecDeque};
@@ -20,11 +19,9 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use bytes::Bytes;
 
 use super::key::{Key, Part};
-use super::log_times::{CountedLog, find_excess_span};
+use super::log_times::find_excess_span;
 use super::table::{Table, Terms, VALUE_BYTES, rate_count};
-use super::{MAX_LATE_EVENTS, Value, choose_surplus};
-use crate::ecs::products::Products;
-use crate::ecs::time::OwnTime;
+use super::{MAX_LATE_EVENTS, Value};
 use crate::event::Event;
 use crate::intel::places::Journey;
 use crate::rules::counts::{Plan, Search, Values};
@@ -33,8 +30,6 @@ use crate::text::{detach, format_number};
 /// The estimated overhead of a window, and of each event in it.
 const WINDOW_BYTES: usize = 200;
 const SIGHTING_BYTES: usize = 260;
-/// Two fetched logins from one place stand for those between them, if they lie at most this far apart.
-const MAX_STAY_GAP_S: i64 = 1_800;
 
 /// An earlier event, which all windows that count it share. `at` is in whole seconds since 1970.
 #[derive(Debug)]
@@ -47,12 +42,10 @@ pub struct Sighting {
     pub mark: AtomicI64,
     /// That of the event's own verdict.
     pub log_span_s: i64,
-    /// See `CountedLog`.
-    pub time: Option<OwnTime>,
 }
 
 impl Sighting {
-    pub fn new(event: &Event, serial: i64, products: &Products) -> Arc<Self> {
+    pub fn new(event: &Event, serial: i64) -> Arc<Self> {
         let (at, sender, log) = (event.read_at() as i64, detach(event.sender_id()), detach(&event.full_log));
         Arc::new(Self {
             serial,
@@ -61,12 +54,7 @@ impl Sighting {
             log,
             mark: event.counted.mark.into(),
             log_span_s: event.counted.log_span_s,
-            time: products.find_time(event),
         })
-    }
-
-    pub fn as_log(&self) -> CountedLog<'_> {
-        CountedLog { sender: &self.sender, log: &self.log, time: self.time }
     }
 }
 
@@ -111,57 +99,6 @@ impl Window {
         self.size -= self.rows.remove(index).as_ref().map_or(0, measure_row);
     }
 
-    /// Remove the rows that pass a test, and return them.
-    pub fn take_rows(&mut self, mut test: impl FnMut(&Row) -> bool) -> Vec<Row> {
-        let mut taken = Vec::new();
-        self.rows.retain(|row| {
-            let passes = test(row);
-            if passes {
-                taken.push(row.clone());
-            }
-            !passes
-        });
-        self.size -= taken.iter().map(measure_row).sum::<usize>();
-        self.unsaved = None;
-        taken
-    }
-
-    /// Add a row before the one at `index`.
-    pub fn insert(&mut self, index: usize, row: Row) {
-        self.unsaved = self.unsaved.filter(|_| index == self.rows.len()).map(|count| count + 1);
-        self.size += measure_row(&row);
-        self.rows.insert(index, row);
-    }
-
-    /// Return the index behind all rows that are not newer than `at`.
-    fn find_place(&self, at: i64) -> usize {
-        self.rows.iter().rposition(|(sighting, _)| sighting.at <= at).map_or(0, |last| last + 1)
-    }
-
-    /// Sort a fetched record in. No record is expected before `late_window_start`.
-    fn insert_fetched(&mut self, row: Row, plan: &Plan, search: &Search, late_window_start: i64) {
-        let (at, is_travel) = (row.0.at, search.min_speed_kmh.is_some());
-        if is_travel || search.is_distinct() {
-            // A value adds nothing between two near copies of itself, and a busy one would push the others out.
-            let max_gap_s = if is_travel { MAX_STAY_GAP_S } else { plan.timeframe_s / 2 };
-            let is_copy = |&index: &usize| self.rows[index].1 == row.1 && at - self.rows[index].0.at <= max_gap_s;
-            let mut copies = (0..self.find_place(at)).rev().filter(is_copy);
-            if let (Some(middle), Some(_)) = (copies.next(), copies.next()) {
-                self.remove(middle);
-                self.unsaved = None;
-            }
-        }
-        self.insert(self.find_place(at), row);
-        while self.rows[0].0.at < late_window_start - plan.timeframe_s
-            || (is_travel && self.rows.get(plan.depth).is_some_and(|next| next.0.at < late_window_start))
-        {
-            self.remove(0);
-        }
-        while let Some(index) = choose_surplus(self.rows.len(), self.find_place(at), plan.depth) {
-            self.remove(index);
-        }
-    }
-
     /// Add the newest event, and drop those that no later event can count.
     fn append(&mut self, row: Row, plan: &Plan, search: &Search) {
         let is_distinct = search.is_distinct();
@@ -191,8 +128,9 @@ impl Window {
         if is_distinct && self.rows.iter().any(is_near) {
             return;
         }
-        self.insert(self.find_place(row.0.at), row);
-        self.unsaved = None;
+        let index = self.rows.iter().rposition(|(sighting, _)| sighting.at <= row.0.at).map_or(0, |last| last + 1);
+        (self.size, self.unsaved) = (self.size + measure_row(&row), None);
+        self.rows.insert(index, row);
         while self.rows.len() > plan.depth + MAX_LATE_EVENTS {
             self.remove(0);
         }
@@ -220,15 +158,7 @@ impl Window {
     }
 
     /// Return the last of the first `end` events that count together with `event`, newest first.
-    fn count_back(
-        &self,
-        end: usize,
-        search: &Search,
-        level: i64,
-        event: &Event,
-        own_values: &Values,
-        products: &Products,
-    ) -> Vec<&Row> {
+    fn count_back(&self, end: usize, search: &Search, level: i64, event: &Event, own_values: &Values) -> Vec<&Row> {
         let at = event.read_at() as i64;
         let (mut counted, mut first, mut last) = (Vec::<&Row>::new(), at, at);
         for row @ (sighting, values) in self.rows.range(..end).rev() {
@@ -238,7 +168,7 @@ impl Window {
                 continue;
             }
             if search.min_speed_kmh.is_some_and(|speed_kmh| {
-                find_journey(row, event, own_values, products)
+                find_journey(row, event, own_values)
                     .is_none_or(|(journey, took_s)| !journey.is_faster(speed_kmh, took_s))
             }) {
                 continue;
@@ -261,21 +191,20 @@ impl Window {
     /// Return the earlier events that correlate with `event`, newest first.
     ///
     /// The search stops at an event that a rule of `level` or higher has already counted.
-    fn find_correlated(&self, search: &Search, level: i64, event: &Event, products: &Products) -> Vec<&Row> {
+    fn find_correlated(&self, search: &Search, level: i64, event: &Event) -> Vec<&Row> {
         let (at, values) = (event.read_at() as i64, search.list_values(event));
         if !self.fits(&values) {
             return Vec::new();
         }
-        if event.age_s == 0.0 || !(search.crosses_agents || event.is_fetched()) {
-            return self.count_back(self.rows.len(), search, level, event, &values, products);
+        if event.age_s == 0.0 || !search.crosses_agents {
+            return self.count_back(self.rows.len(), search, level, event, &values);
         }
         // The time frame may end at a late event or after it. A rule that follows one match needs that match first.
-        let follows_match = search.needed == 0 && search.min_speed_kmh.is_none();
         let mut end = self.rows.iter().filter(|(sighting, _)| sighting.at <= at).count();
         loop {
-            let counted = self.count_back(end, search, level, event, &values, products);
+            let counted = self.count_back(end, search, level, event, &values);
             let has_next = self.rows.get(end).is_some_and(|(sighting, _)| sighting.at <= at + search.timeframe_s);
-            if follows_match || counted.len() > search.needed || !has_next {
+            if search.needed == 0 || counted.len() > search.needed || !has_next {
                 return counted;
             }
             end += 1;
@@ -285,30 +214,18 @@ impl Window {
 
 /// Return the way from an earlier event's place to that of `event`, and its seconds.
 ///
-/// The logins of hours may arrive at once, so the logs' own times count if they can be compared.
-fn find_journey<'a>(
-    (earlier, values): &'a Row,
-    event: &Event,
-    own_values: &'a Values,
-    products: &Products,
-) -> Option<(Journey<'a>, i64)> {
-    let own_gap_s = earlier.as_log().measure_gap_s(CountedLog::new(event, products.find_time(event)), event.at);
-    let took_s = own_gap_s.unwrap_or((event.read_at() as i64 - earlier.at).abs());
+/// A collector delivers the logins of hours at once, so the logs' own times count if they lie further apart.
+fn find_journey<'a>((earlier, values): &'a Row, event: &Event, own_values: &'a Values) -> Option<(Journey<'a>, i64)> {
+    let logs = [(&earlier.sender[..], &earlier.log[..]), (&event.sender_id()[..], &event.full_log[..])];
+    let took_s = (event.read_at() as i64 - earlier.at).abs().max(find_excess_span(logs.into_iter(), 0, event.at));
     Some((Journey::new(values.first()?.as_ref()?, own_values.first()?.as_ref()?)?, took_s))
 }
 
 /// Give an event on which a rule with `<min_speed>` fires the fields `travel.*`. Return the log of its origin.
-pub fn describe_journey(
-    table: &Table,
-    plan: &Plan,
-    search: &Search,
-    level: i64,
-    event: &mut Event,
-    products: &Products,
-) -> Option<Bytes> {
+pub fn describe_journey(table: &Table, plan: &Plan, search: &Search, level: i64, event: &mut Event) -> Option<Bytes> {
     let Value::Window(window) = table.get(&search.make_key(&plan.topic, event)?)? else { return None };
-    let (row, values) = (*window.find_correlated(search, level, event, products).first()?, search.list_values(event));
-    let (journey, took_s) = find_journey(row, event, &values, products)?;
+    let (row, values) = (*window.find_correlated(search, level, event).first()?, search.list_values(event));
+    let (journey, took_s) = find_journey(row, event, &values)?;
     event.add_internal("travel.origin", detach(journey.origin));
     event.add_internal("travel.km", format_number(journey.distance_km.round()));
     event.add_internal("travel.minutes", format_number(took_s / 60));
@@ -353,42 +270,22 @@ pub fn add_event(table: &mut Table, plan: &Plan, search: &Search, event: &Event,
         Some(Value::Window(window)) if window.fits(&values) => window,
         _ => Window::new(&key),
     };
-    if event.is_fetched() {
-        window.insert_fetched((sighting.clone(), values), plan, search, event.late_window_start());
-    } else if event.age_s != 0.0 && search.crosses_agents {
+    if event.age_s != 0.0 && search.crosses_agents {
         window.insert_late((sighting.clone(), values), plan, search.is_distinct());
     } else {
         window.append((sighting.clone(), values), plan, search);
     }
-    store_window(table, &key, window, plan, event);
-}
-
-fn store_window(table: &mut Table, key: &Key, window: Window, plan: &Plan, event: &Event) {
-    let expires_at = event.at + event.late_window_s + plan.timeframe_s as f64 + 1.0;
-    let worth = rate_count(window.rows.len(), plan.depth);
-    let terms = Terms { sender: event.sender_id(), size: window.size, at: event.at, expires_at, worth };
-    table.put(key, Value::Window(window), terms);
-}
-
-/// Return `Verdict::log_span_s` for a search that has counted these events before `event`.
-pub fn find_log_span_s(counted: &[Arc<Sighting>], event: &Event, search: &Search, products: &Products) -> i64 {
-    let own = CountedLog::new(event, products.find_time(event));
-    find_excess_span(counted.iter().map(|sighting| sighting.as_log()).chain([own]), search.timeframe_s, event.at)
+    let (expires_at, worth) = (event.at + plan.timeframe_s as f64 + 1.0, rate_count(window.rows.len(), plan.depth));
+    let terms = Terms { sender: &sighting.sender, size: window.size, at: event.at, expires_at, worth };
+    table.put(&key, Value::Window(window), terms);
 }
 
 /// Return the earlier events that a composite rule counts for `event`, newest first, up to the number that fires it.
-pub fn list_counted(
-    table: &Table,
-    plan: &Plan,
-    search: &Search,
-    level: i64,
-    event: &Event,
-    products: &Products,
-) -> Vec<Arc<Sighting>> {
+pub fn list_counted(table: &Table, plan: &Plan, search: &Search, level: i64, event: &Event) -> Vec<Arc<Sighting>> {
     let Some(Value::Window(window)) = search.make_key(&plan.topic, event).and_then(|key| table.get(&key)) else {
         return Vec::new();
     };
-    window.find_correlated(search, level, event, products).into_iter().map(|(sighting, _)| sighting.clone()).collect()
+    window.find_correlated(search, level, event).into_iter().map(|(sighting, _)| sighting.clone()).collect()
 }
 
 /// Note that a rule of `level` has fired on `event`, so that its next count begins after the `counted` events.
@@ -401,12 +298,14 @@ pub fn end_count(
     level: i64,
     event: &mut Event,
     counted: &[Arc<Sighting>],
-    products: &Products,
 ) {
     let span_s = match counted {
         // A rule that follows one match takes over that match's span.
         [only, ..] if search.needed == 0 && only.log_span_s != 0 => only.log_span_s,
-        _ => find_log_span_s(counted, event, search, products),
+        _ => {
+            let logs = counted.iter().map(|sighting| (&sighting.sender[..], &sighting.log[..]));
+            find_excess_span(logs.chain([(&event.sender_id()[..], &event.full_log[..])]), search.timeframe_s, event.at)
+        }
     };
     event.counted.log_span_s = event.counted.log_span_s.max(span_s);
     let Some(key) = search.make_key(&plan.topic, event) else { return };
@@ -426,14 +325,6 @@ pub fn end_count(
         table.mark_changed(&key);
     } else if search.needed > 0 {
         event.counted.completed.push(plan.topic.clone());
-        if let Some(Value::Window(mut window)) = event.is_fetched().then(|| table.take(&key)).flatten() {
-            // The records of other time frames still wait for their neighbors.
-            let last = counted[0].at.max(event.read_at() as i64);
-            window.take_rows(|(sighting, _)| (last - search.timeframe_s..=last).contains(&sighting.at));
-            if !window.rows.is_empty() {
-                return store_window(table, &key, window, plan, event);
-            }
-        }
         table.remove(&key);
     }
 }

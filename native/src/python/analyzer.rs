@@ -20,15 +20,10 @@ use crate::analyzer::batch::{Batch, Input};
 use crate::analyzer::trace::{LayerTrace, Refusal, RuleTry, Trace};
 use crate::analyzer::{self, Judged, Options};
 use crate::decoders;
-use crate::ecs::time::Zone;
 use crate::event::{Arrival, Event};
 use crate::failure::{Failure, guard, lock};
-use crate::text::Address;
 use crate::verdict::Outcome;
 use crate::{memory, roster, rules};
-
-/// The content of a `Zone`; None for the node's zone.
-type ZoneOffsets = Option<Vec<(i64, i64)>>;
 
 #[pyclass(frozen, module = "garrison_core")]
 pub struct Ruleset(Arc<rules::Ruleset>);
@@ -61,20 +56,6 @@ impl Roster {
         let groups = groups.into_iter().map(|group| group.0).collect();
         let labels = labels.into_iter().map(|(key, value)| (key.0, value.0)).collect();
         self.0.set(agent_id.0, roster::Profile::new(customer.0, groups, labels));
-    }
-
-    fn set_late_windows(&self, windows: Vec<(Text, f64)>) -> PyResult<()> {
-        let windows = windows.into_iter().map(|(location, seconds)| (location.0, seconds)).collect();
-        self.0.late_windows.set(windows).map_err(|_| PyValueError::new_err("the late windows are set already"))
-    }
-
-    fn set_zones(&self, ranges: Vec<(Text, Text, ZoneOffsets)>) -> PyResult<()> {
-        let read_range = |(first, last, offsets): (Text, Text, ZoneOffsets)| {
-            Some((Address::parse(&first.0)?, Address::parse(&last.0)?, offsets.map(|offsets| Arc::new(Zone(offsets)))))
-        };
-        let ranges = ranges.into_iter().map(read_range).collect::<Option<_>>();
-        let ranges = ranges.ok_or_else(|| PyValueError::new_err("a range has an invalid address"))?;
-        self.0.zones.set(ranges).map_err(|_| PyValueError::new_err("the zones are set already"))
     }
 }
 

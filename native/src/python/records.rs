@@ -7,8 +7,8 @@ use pyo3::types::PyBytes;
 use super::analyzer::Verdicts;
 use super::values::{Object, Text, from_foreign, read_verdict, to_tuple, write_rule, write_verdict};
 use super::{CoreFault, run};
-use crate::event::Foreign;
-use crate::records::spool::SpoolBatch;
+use crate::event::{Foreign, Static};
+use crate::records::spool::{ColumnField, SpoolBatch, SyscheckFields};
 use crate::records::{Batch, Fallible, Host, Labels, Mitre, Plan, Responder, Writer};
 use crate::verdict::{RuleInfo, Verdict};
 
@@ -40,6 +40,10 @@ fn to_bytes(text: Text) -> Bytes {
 
 fn to_list(texts: Vec<Text>) -> Vec<Bytes> {
     texts.into_iter().map(to_bytes).collect()
+}
+
+fn to_column(names: Vec<Text>) -> Vec<ColumnField> {
+    names.into_iter().map(|Text(name)| (Static::from_name(&name), name.into())).collect()
 }
 
 impl Host for PythonHost<'_> {
@@ -75,9 +79,10 @@ impl Host for PythonHost<'_> {
         self.ask("format_syscheck_lines", |method| method.call1((from_foreign(method.py(), syscheck),))).map(to_bytes)
     }
 
-    fn encode_syscheck_fields(&self, syscheck: &Foreign, age_ms: Option<i64>) -> Fallible<Bytes> {
-        self.ask("encode_syscheck_fields", |method| method.call1((from_foreign(method.py(), syscheck), age_ms)))
-            .map(to_bytes)
+    fn list_syscheck_fields(&self, syscheck: &Foreign, age_ms: Option<i64>) -> Fallible<SyscheckFields> {
+        let (values, Text(json)): (Vec<Option<Text>>, _) =
+            self.ask("list_syscheck_fields", |method| method.call1((from_foreign(method.py(), syscheck), age_ms)))?;
+        Ok(SyscheckFields { values: values.into_iter().map(|value| value.map(to_bytes)).collect(), json })
     }
 }
 
@@ -103,7 +108,12 @@ pub struct RecordWriter {
 #[pymethods]
 impl RecordWriter {
     #[new]
-    fn new(outputs: Outputs, names: (Text, Option<Text>, Option<Text>), source: Py<PyAny>) -> Self {
+    fn new(
+        outputs: Outputs,
+        names: (Text, Option<Text>, Option<Text>),
+        columns: Vec<Vec<Text>>,
+        source: Py<PyAny>,
+    ) -> Self {
         let plan = Plan {
             manager_name: to_bytes(names.0),
             cluster_name: names.1.map(to_bytes),
@@ -114,7 +124,7 @@ impl RecordWriter {
             archives_json: outputs.archives_json,
             archives_text: outputs.archives_text,
             firewall: outputs.firewall,
-            spool: outputs.spool,
+            spool_columns: outputs.spool.then(|| columns.into_iter().map(to_column).collect()),
         };
         Self { writer: Writer::new(plan), source, can_respond: None }
     }

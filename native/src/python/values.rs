@@ -8,11 +8,10 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{IntoPyDict, PyBytes, PyDict, PyTuple};
+use pyo3::types::{PyBytes, PyDict, PyTuple};
 
 use super::intel::Enrichment;
 use crate::analyzer::gate::Fact;
-use crate::ecs::{Ecs, Key};
 use crate::event::{Arrival, Counted, DecoderInfo, Event, Foreign, ForwardedAlert, Static};
 use crate::text::detach;
 use crate::verdict::{Layer, MitreMark, RuleInfo, SigmaMatch, Verdict};
@@ -229,10 +228,6 @@ pub fn read_event(event: &Object) -> PyResult<Event> {
         dashed_names: get_texts(event, "dashed_names")?,
         counted: Counted { log_span_s: get(event, "log_span_s")?, ..Counted::default() },
         enrichment: Default::default(),
-        ecs: None,
-        replaced_user: None,
-        zone: None,
-        late_window_s: 0.0,
     })
 }
 
@@ -321,24 +316,7 @@ fn write_layer<'py>(py: Python<'py>, verdict: &Verdict, event: Object<'py>) -> P
         look_back = &verdict.look_back[..],
         former_customer = verdict.former_customer.as_deref(),
         enrichment = (!verdict.enrichment.is_empty()).then(|| Enrichment(verdict.enrichment.clone())),
-        ecs = verdict
-            .ecs
-            .as_ref()
-            .map(|ecs| ecs.list().map(|(key, value)| (key.name(), Text(value.into_owned()))).into_py_dict(py))
-            .transpose()?,
-        hides_ecs = verdict.ecs.as_ref().is_some_and(|ecs| ecs.is_hidden),
     )
-}
-
-fn read_ecs(fields: &Object, is_hidden: bool) -> PyResult<Arc<Ecs>> {
-    let mut ecs = Ecs::default();
-    ecs.is_hidden = is_hidden;
-    for (name, value) in fields.cast::<PyDict>()? {
-        if let Some(key) = Key::from_name(name.extract::<String>()?.as_bytes()) {
-            ecs.offer(key, &value.extract::<Text>()?.0);
-        }
-    }
-    Ok(ecs.into())
 }
 
 pub fn read_verdict(verdict: &Object) -> PyResult<Verdict> {
@@ -366,7 +344,6 @@ pub fn read_verdict(verdict: &Object) -> PyResult<Verdict> {
         look_back: get_text(verdict, "look_back")?,
         former_customer: get_optional_text(verdict, "former_customer")?,
         fields_json: None,
-        ecs: get_optional(verdict, "ecs", |fields| read_ecs(fields, get(verdict, "hides_ecs")?))?,
         enrichment: get::<Option<Py<Enrichment>>>(verdict, "enrichment")?
             .map(|own| own.get().0.clone())
             .unwrap_or_default(),

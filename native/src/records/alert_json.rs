@@ -7,7 +7,6 @@
 //!
 //! The order of the members is part of the format. An invalid log keeps its bytes. Source: docs/protocol/alerts.md 2.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -20,7 +19,6 @@ use super::{
     Agent, Answers, Fallible, Host, Labels, Plan, append, append_all, keep_valid, place, write_member, write_name,
 };
 use crate::calendar::DateTime;
-use crate::ecs::{Key, Type};
 use crate::event::{DecoderInfo, Event, LOCAL_AGENT, Static, queue};
 use crate::json::write_string;
 use crate::system::find_utc_offset_s;
@@ -118,7 +116,6 @@ impl JsonEncoder {
         }
         if !is_archive {
             write_enrichment(out, &verdict.enrichment, event.read_at());
-            write_normalized(out, verdict);
         }
         if let Form::Alert { event_id } = form {
             write_own_members(out, verdict, event_id);
@@ -247,23 +244,6 @@ fn write_data(out: &mut Vec<u8>, event: &Event) {
             FieldValue::Dynamic(text) => write_field_value(out, text),
         });
     }
-}
-
-fn write_normalized(out: &mut Vec<u8>, verdict: &Verdict) {
-    let Some(ecs) = verdict.ecs.as_ref().filter(|ecs| !ecs.is_hidden) else { return };
-    // The alert of a spray is about the guessed account, whichever login has completed it.
-    let is_spray = verdict.is_count() && verdict.event.get_by_text("spray.users").is_some();
-    let guessed = verdict.event.get_static(Static::Dstuser).filter(|_| is_spray);
-    let mut fields = Nesting::with_capacity(24);
-    for (key, value) in guessed.map(|user| (Key::User, Cow::Borrowed(user))).into_iter().chain(ecs.list()) {
-        fields.add(key.name().as_bytes(), (key.kind(), value));
-    }
-    write_name(out, "normalized");
-    fields.write(out, |out, (kind, value)| match kind {
-        Type::Number(_) => out.extend_from_slice(value),
-        Type::Hashes => write_strings(out, value.split(|&byte| byte == b' ')),
-        _ => write_string(out, value),
-    });
 }
 
 /// Append the members that Wazuh's alerts lack.

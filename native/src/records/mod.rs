@@ -32,7 +32,7 @@ use crate::verdict::{Outcome, RuleInfo, Verdict};
 use alert_json::{Form, JsonEncoder};
 use layout::Layout;
 use rule_json::RuleParts;
-use spool::{Spool, SpoolBatch};
+use spool::{ColumnField, Spool, SpoolBatch, SyscheckFields};
 
 /// A full cache of rules is emptied, so that those of earlier rulesets do not stay.
 const MAX_CACHED_RULES: usize = 20_000;
@@ -58,7 +58,7 @@ pub trait Host {
     fn encode_syscheck(&self, syscheck: &Foreign) -> Fallible<Bytes>;
     /// Return the lines for alerts.log, each with its line end.
     fn format_syscheck_lines(&self, syscheck: &Foreign) -> Fallible<Bytes>;
-    fn encode_syscheck_fields(&self, syscheck: &Foreign, age_ms: Option<i64>) -> Fallible<Bytes>;
+    fn list_syscheck_fields(&self, syscheck: &Foreign, age_ms: Option<i64>) -> Fallible<SyscheckFields>;
 }
 
 /// The `mitre` object of a rule, and its member `id`.
@@ -81,7 +81,8 @@ pub struct Plan {
     pub archives_json: bool,
     pub archives_text: bool,
     pub firewall: bool,
-    pub spool: bool,
+    /// The decoded fields of each of the spool's columns, and last those with hashes; None without a spool.
+    pub spool_columns: Option<Vec<Vec<ColumnField>>>,
 }
 
 /// A verdict whose rule can trigger an active response, with its alert line. `outcome` is its event's place.
@@ -394,15 +395,14 @@ impl Writer {
     }
 
     fn add_to_spool(&mut self, host: &dyn Host, spool: &mut Spool, outcome: &Outcome) -> Fallible<()> {
-        let Some(arrival) = outcome.arrival.as_ref().filter(|_| self.plan.spool) else { return Ok(()) };
+        let (Some(columns), Some(arrival)) = (&self.plan.spool_columns, &outcome.arrival) else { return Ok(()) };
         let verdict = &outcome.verdict;
         if place::is_keepalive(&verdict.event) {
             return Ok(());
         }
         let rule = verdict.rule.as_ref().map(|rule| Answers::find_rule(&mut self.answers.rules, host, rule));
         let packed_rule = rule.transpose()?.map(|parts| &parts.packed[..]);
-        let agent = Answers::find_agent(&mut self.answers.agents, host, &verdict.event.agent_id)?;
-        spool.add(host, &self.plan.manager_name, agent.customer.as_deref(), arrival, verdict, packed_rule)
+        spool.add(host, &self.plan.manager_name, columns, arrival, verdict, packed_rule)
     }
 }
 

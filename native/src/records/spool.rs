@@ -7,8 +7,7 @@ use bytes::Bytes;
 
 use super::{Fallible, Host, append_all, place};
 use crate::decoders::windows_values::{has_escapes, replace_quoted_values};
-use crate::ecs::{Ecs, Key};
-use crate::event::{Arrival, Event, LOCAL_AGENT, queue};
+use crate::event::{Arrival, Event, LOCAL_AGENT, Name, Static, queue};
 use crate::json::write_string;
 use crate::packer::Packer;
 use crate::text::{format_number, round_capacity};
@@ -27,24 +26,6 @@ const AGE_FIELD: &[u8] = b"garrison.age_ms";
 const REPLACEMENT_BASE: u32 = 0x10_FF00;
 pub const BASE64_DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/// The normalized fields that have a fixed place in each event, where release 0.5.0 reads them.
-pub const FIXED_KEYS: [Key; 6] =
-    [Key::SourceIp, Key::DestinationIp, Key::SourceUser, Key::User, Key::FilePath, Key::Hashes];
-/// The tag of the first of NODE_COLUMNS. The tag of a normalized field is its `Key`.
-pub const FIRST_NODE_TAG: u8 = 96;
-/// The columns whose values come from the node, and never from the log.
-pub const NODE_COLUMNS: [&str; 9] = [
-    "agent.customer",
-    "source.geo.country_iso_code",
-    "source.geo.country_name",
-    "source.as.number",
-    "source.as.organization.name",
-    "destination.geo.country_iso_code",
-    "destination.geo.country_name",
-    "destination.as.number",
-    "destination.as.organization.name",
-];
-
 /// An encoded record that has no sequence numbers yet.
 #[derive(Debug)]
 pub struct SpoolBatch {
@@ -55,8 +36,17 @@ pub struct SpoolBatch {
     pub body: Vec<u8>,
 }
 
+/// The values of the columns of a file integrity event, and all its fields as JSON.
+#[derive(Debug)]
+pub struct SyscheckFields {
+    pub values: Vec<Option<Bytes>>,
+    pub json: Bytes,
+}
+
 /// A name in UTF-8, and its value.
 type Field<'a> = (Cow<'a, [u8]>, Cow<'a, [u8]>);
+/// A field that can fill a column: the static one of its name, or else the dynamic one.
+pub type ColumnField = (Option<Static>, Name);
 
 /// A column in Parquet's plain encoding: a digit for each row that says if it has a text, and the texts.
 #[derive(Debug, Default)]
@@ -78,6 +68,7 @@ impl PlainTexts {
 struct Columns {
     times_ms: Vec<i64>,
     texts: Packer,
+    text_count: usize,
     messages: PlainTexts,
     fields: PlainTexts,
     size_bytes: usize,
@@ -112,16 +103,16 @@ impl Spool {
         &mut self,
         host: &dyn Host,
         manager_name: &[u8],
-        customer: Option<&[u8]>,
+        column_fields: &[Vec<ColumnField>],
         arrival: &Arrival,
         verdict: &Verdict,
         packed_rule: Option<&[u8]>,
     ) -> Fallible<()> {
         self.row.set_source(manager_name, arrival, &verdict.event);
         self.row.set_verdict(arrival, verdict, packed_rule);
-        self.row.set_normalized(customer, verdict);
-        let json = find_fields_json(host, arrival, verdict)?;
+        let json = self.row.set_fields(host, column_fields, arrival, verdict)?;
         self.columns.push(&self.row, &json, arrival, &verdict.event);
+        self.columns.text_count += 3 + column_fields.len();
         if self.columns.size_bytes >= FULL_RECORD_BYTES || self.columns.times_ms.len() == MAX_RECORD_EVENTS {
             self.batches.extend(std::mem::take(&mut self.columns).encode());
         }
@@ -159,52 +150,25 @@ impl Row {
         packer.optional_bytes(decoder.and_then(|decoder| decoder.parent.as_deref()));
     }
 
-    /// Set the fixed values, and append the tagged ones to the verdict.
-    fn set_normalized(&mut self, customer: Option<&[u8]>, verdict: &Verdict) {
-        let ecs = verdict.ecs.as_deref();
+    /// Return the JSON of the fields, which is empty for an event without any.
+    fn set_fields<'a>(
+        &mut self,
+        host: &dyn Host,
+        columns: &[Vec<ColumnField>],
+        arrival: &Arrival,
+        verdict: &'a Verdict,
+    ) -> Fallible<Cow<'a, [u8]>> {
+        let event = &*verdict.event;
         self.values.0.clear();
-        for key in FIXED_KEYS {
-            self.values.optional_bytes(ecs.and_then(|ecs| ecs.get(key)).map(|value| &value[..]));
+        if let Some(syscheck) = &event.extra {
+            let fields = host.list_syscheck_fields(syscheck, find_age_ms(arrival))?;
+            assert_eq!(fields.values.len(), columns.len());
+            fields.values.iter().fold(&mut self.values, |values, value| values.optional_bytes(value.as_deref()));
+            return Ok(to_stored_text(&fields.json).into_owned().into());
         }
-        if let Some(ecs) = ecs {
-            pack_tagged_values(&mut self.verdict, ecs, customer, verdict);
-        }
+        pick_values(&mut self.values, columns, event);
+        Ok(verdict.fields_json.as_deref().map_or_else(|| encode_event_fields(arrival, event).into(), Cow::from))
     }
-}
-
-fn pack_tagged_values(packer: &mut Packer, ecs: &Ecs, customer: Option<&[u8]>, verdict: &Verdict) {
-    match ecs.start_ms {
-        Some(start_ms) => packer.integer(start_ms),
-        None => packer.optional_bytes(None),
-    };
-    let mut add = |tag: u8, value: Option<&[u8]>| {
-        if let Some(value) = value {
-            packer.raw(&[tag]).bytes(value);
-        }
-    };
-    for key in Key::list_all() {
-        add(key as u8, ecs.get(key).filter(|_| !FIXED_KEYS.contains(&key)).map(|value| &value[..]));
-    }
-    add(FIRST_NODE_TAG, customer);
-    let peers = [&verdict.enrichment.source, &verdict.enrichment.destination];
-    for (end, peer) in peers.into_iter().enumerate() {
-        let Some(place) = peer.as_ref().and_then(|peer| peer.find_country_and_owner()) else { continue };
-        let number = place.as_number.map(|number| number.to_string());
-        let texts = [&place.country_code, &place.country_name, &number, &place.as_organization];
-        let first_tag = FIRST_NODE_TAG + 1 + (end * texts.len()) as u8;
-        for (tag, text) in (first_tag..).zip(texts) {
-            add(tag, text.as_ref().map(String::as_bytes));
-        }
-    }
-}
-
-/// Return the JSON of the decoded fields, which is empty for an event without any.
-fn find_fields_json<'a>(host: &dyn Host, arrival: &Arrival, verdict: &'a Verdict) -> Fallible<Cow<'a, [u8]>> {
-    let event = &*verdict.event;
-    if let Some(syscheck) = &event.extra {
-        return Ok(to_stored_text(&host.encode_syscheck_fields(syscheck, find_age_ms(arrival))?).into_owned().into());
-    }
-    Ok(verdict.fields_json.as_deref().map_or_else(|| encode_event_fields(arrival, event).into(), Cow::from))
 }
 
 impl Columns {
@@ -215,7 +179,7 @@ impl Columns {
         self.texts.raw(&row.values.0);
         self.messages.push(Some(&message));
         self.fields.push(Some(json).filter(|json| !json.is_empty()));
-        self.size_bytes += message.len() + json.len() + row.source.0.len() + row.verdict.0.len() + row.values.0.len();
+        self.size_bytes += message.len() + json.len() + row.source.0.len() + row.verdict.0.len();
     }
 
     /// Return the record; None without events.
@@ -226,7 +190,7 @@ impl Columns {
         for time_ms in self.times_ms {
             packer.integer(time_ms.saturating_mul(1_000));
         }
-        packer.array(events * (3 + FIXED_KEYS.len())).raw(&self.texts.0);
+        packer.array(self.text_count).raw(&self.texts.0);
         for column in [self.messages, self.fields] {
             packer.array(2).bytes(&column.levels).bytes(&column.data);
         }
@@ -335,6 +299,24 @@ fn merge_fields(event: &Event, age_ms: Option<i64>) -> Vec<Field<'_>> {
 /// Names often share a long prefix, so the last byte is tested first.
 fn is_same_name(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.last() == other.last() && one == other
+}
+
+/// Add the first field of each column that the event has. The last column joins all of its fields.
+fn pick_values(values: &mut Packer, columns: &[Vec<ColumnField>], event: &Event) {
+    let Some((hash_fields, columns)) = columns.split_last() else { return };
+    let find = |(field, name): &ColumnField| match field.and_then(|field| event.get_static(field)) {
+        Some(value) => Some(value[..].into()),
+        None => {
+            let (own, value) = event.dynamic.iter().find(|(own, _)| own.hash == name.hash && own.text == name.text)?;
+            Some(event.make_plain(own, value))
+        }
+    };
+    for fields in columns {
+        values.optional_bytes(fields.iter().find_map(find).as_deref());
+    }
+    values.optional_bytes(
+        hash_fields.iter().filter_map(find).reduce(|all, next| bstr::join(" ", [all, next]).into()).as_deref(),
+    );
 }
 
 /// Replace the content of `json` with the object of the fields.

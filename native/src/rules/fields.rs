@@ -6,7 +6,6 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use crate::decoders::windows_values::{unescape_field, unescape_log};
-use crate::ecs::Key;
 use crate::event::{Event, Name, Static, queue};
 use crate::intel::rule_fields::IntelField;
 use crate::patterns::Pattern;
@@ -38,7 +37,6 @@ pub enum Field {
     PlainLog,
     Intel(IntelField),
     Agent(AgentField),
-    Ecs(Key),
 }
 
 impl TryFrom<(String, Bytes)> for Field {
@@ -48,7 +46,6 @@ impl TryFrom<(String, Bytes)> for Field {
         Ok(match (kind.as_str(), &name[..]) {
             ("dynamic", _) => Self::Dynamic(name.into()),
             ("agent", _) => Self::Agent(AgentField::from_name(&name).ok_or("unknown field of agents")?),
-            ("ecs", _) => Self::Ecs(Key::from_name(&name).ok_or("unknown normalized field")?),
             ("plain", _) => Self::Plain(name.into()),
             ("builtin", b"log") => Self::Log,
             ("builtin", b"plain_log") => Self::PlainLog,
@@ -80,9 +77,6 @@ impl Field {
             Self::Either(first, second) => event.get_static(*first).or_else(|| event.get_static(*second))?,
             Self::Static(field) => event.get_static(*field)?,
             Self::Dynamic(name) | Self::Plain(name) => event.get(name)?,
-            // Below a spray, rules see the guessed account, as its alert does.
-            Self::Ecs(Key::User) if event.replaced_user.is_some() => event.get_static(Static::Dstuser)?,
-            Self::Ecs(key) => return event.ecs.as_ref()?.read(*key),
             Self::Intel(field) => return field.read(event).map(Cow::Owned),
             Self::Agent(field) => match field.list_values(event.profile.as_deref()) {
                 [] => return None,

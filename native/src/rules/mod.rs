@@ -15,7 +15,6 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use crate::decoders::tree::{Decoder, Forest};
-use crate::ecs::products::{Meaning, Products};
 use crate::intel::table::FieldTable;
 use crate::memory::throttles::Throttle;
 use crate::patterns::literal::Screen;
@@ -64,7 +63,6 @@ pub struct Rule {
     pub shared_node: Option<usize>,
     /// True if only audit events reach the rule. No other sender may name it.
     pub is_for_audit: bool,
-    pub meaning: Meaning,
     /// These two follow from the rule's groups.
     #[serde(skip)]
     pub is_successful_login: bool,
@@ -117,9 +115,6 @@ pub struct StarterLayer {
     pub roots: Vec<usize>,
     /// The roots for an event without a rule in the first layer.
     pub open_roots: Vec<usize>,
-    /// The roots for a login that a site's mapping names, and those of the site's top rules on normalized fields.
-    pub login_roots: Vec<usize>,
-    pub ecs_roots: Vec<usize>,
     /// True without the stock set. The first layer then has the starter's decoders after the site's.
     pub is_base: bool,
 }
@@ -140,9 +135,6 @@ pub struct Ruleset {
     /// The nodes at which the searches of the layer `intel` begin.
     pub intel_roots: Vec<usize>,
     pub intel_fields: FieldTable,
-    pub products: Products,
-    /// True if a rule of the site may read normalized fields.
-    pub reads_ecs: bool,
     pub reads_more_headers: bool,
     pub joins_windows_names: bool,
     pub log_alert_level: i64,

@@ -2,11 +2,10 @@
 //!
 //! ```text
 //! [[token, ...], [entry, ...]]                                       MessagePack
-//! entry    [kind, subject, qualifier, [part, ...], sender, size, written at, expires at, worth, value, own times]
+//! entry    [kind, subject, qualifier, [part, ...], sender, size, written at, expires at, worth, value]
 //!          ["removed", subject, qualifier, [part, ...], kind]
 //! ```
 //!
-//! The own times have `[ms, has zone]` or nil for each event in the value. They are missing if all are nil, and in 0.5.0.
 //! A later release may append members to these arrays. Another node wrote the bytes, so each value has a type and a range.
 
 use std::collections::HashSet;
@@ -15,7 +14,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use rmpv::ValueRef;
 
-use crate::ecs::time::OwnTime;
 use crate::event::Static;
 use crate::memory::key::{Key, Kind, Part, Topic, read_parts};
 use crate::memory::table::{ENTRY_BYTES, Entry, MAX_WORTH, NEVER};
@@ -42,17 +40,7 @@ pub fn write_removal(out: &mut Packer, key: &Key) {
 
 /// Append an entry. `serials` has the events that the checkpoint holds already, whose logs are not repeated.
 pub fn write_entry(out: &mut Packer, key: &Key, entry: &mut Entry, serials: &mut HashSet<i64>) {
-    let times: Vec<Option<OwnTime>> = match &entry.value {
-        Value::Window(window) => window.rows.range(count_saved(window)..).map(|row| row.0.time).collect(),
-        Value::SigmaGroup(group) => group.evidence.iter().map(|&(.., time)| time).collect(),
-        _ => Vec::new(),
-    };
-    let has_times = times.iter().any(Option::is_some);
-    out.array(10 + usize::from(has_times))
-        .string(key.topic.kind.name())
-        .bytes(&key.topic.subject)
-        .bytes(&key.topic.qualifier)
-        .raw(&key.packed);
+    out.array(10).string(key.topic.kind.name()).bytes(&key.topic.subject).bytes(&key.topic.qualifier).raw(&key.packed);
     out.bytes(&entry.sender).integer((entry.size - ENTRY_BYTES) as i64);
     out.float(entry.written_at).float(entry.expires_at).float(entry.worth);
     match &mut entry.value {
@@ -73,29 +61,15 @@ pub fn write_entry(out: &mut Packer, key: &Key, entry: &mut Entry, serials: &mut
         Value::Period(start, token) => _ = out.array(2).integer(*start).integer(*token),
         Value::Taken => _ = out.optional_bytes(None),
     }
-    if has_times {
-        out.array(times.len());
-        for time in times {
-            match time {
-                Some(time) => out.array(2).integer(time.ms).flag(time.has_zone),
-                None => out.optional_bytes(None),
-            };
-        }
-    }
-}
-
-/// Return the number of first rows that the next checkpoint leaves out.
-fn count_saved(window: &Window) -> usize {
-    window.unsaved.map_or(0, |count| window.rows.len().saturating_sub(count))
 }
 
 /// The value is True with the whole window, or False with the events since the last checkpoint.
 fn write_window(out: &mut Packer, window: &mut Window, size: usize, serials: &mut HashSet<i64>) {
-    let saved = count_saved(window);
     let (unsaved, length) = (window.unsaved.replace(0), window.rows.len());
+    let count = unsaved.map_or(length, |count| count.min(length));
     let max_log_bytes = if size <= FULL_BYTES { FULL_BYTES } else { FULL_BYTES / length.max(1) };
-    out.array(2).flag(unsaved.is_none()).array(length - saved);
-    for (sighting, values) in window.rows.range(saved..) {
+    out.array(2).flag(unsaved.is_none()).array(count);
+    for (sighting, values) in window.rows.range(length - count..) {
         let log_bytes = if serials.insert(sighting.serial) { sighting.log.len().min(max_log_bytes) } else { 0 };
         out.array(7)
             .integer(sighting.serial)
@@ -119,7 +93,7 @@ fn write_group(out: &mut Packer, group: &SigmaGroup) {
         };
     }
     out.array(group.evidence.len());
-    for (at, sender, log, _) in &group.evidence {
+    for (at, sender, log) in &group.evidence {
         out.array(3).float(*at).bytes(sender).bytes(log);
     }
 }
@@ -203,8 +177,8 @@ fn read_change(value: &ValueRef) -> Option<(Key, Option<Stored>)> {
     if is_removed {
         return Some((key, None));
     }
-    let [sender, size, written_at, expires_at, worth, value, further @ ..] = rest else { return None };
-    let mut stored = Stored {
+    let [sender, size, written_at, expires_at, worth, value, ..] = rest else { return None };
+    let stored = Stored {
         sender: read_text(sender)?,
         size: read_count(size).filter(|&size| size <= 1 << 30)? as usize,
         written_at: read_time(written_at)?,
@@ -212,20 +186,7 @@ fn read_change(value: &ValueRef) -> Option<(Key, Option<Stored>)> {
         worth: read_float(worth, 0.01, MAX_WORTH)?,
         value: read_value(kind, value)?,
     };
-    let times = further.first().and_then(read_array).unwrap_or_default().iter().map(read_own_time);
-    match &mut stored.value {
-        StoredValue::Window(_, rows) => rows.iter_mut().zip(times).for_each(|(row, time)| row.0.time = time),
-        StoredValue::Other(Value::SigmaGroup(group)) => {
-            group.evidence.iter_mut().zip(times).for_each(|(item, time)| item.3 = time)
-        }
-        StoredValue::Other(_) => {}
-    }
     Some((key, Some(stored)))
-}
-
-fn read_own_time(value: &ValueRef) -> Option<OwnTime> {
-    let [ms, ValueRef::Boolean(has_zone), ..] = read_array(value)? else { return None };
-    Some(OwnTime { ms: read_integer(ms)?, has_zone: *has_zone }).filter(OwnTime::is_in_range)
 }
 
 fn read_value(kind: Kind, value: &ValueRef) -> Option<StoredValue> {
@@ -262,7 +223,6 @@ fn read_row(value: &ValueRef) -> Option<(Sighting, Values)> {
         log: read_text(log)?,
         mark: read_integer(mark)?.into(),
         log_span_s: read_count(log_span_s)?,
-        time: None,
     };
     Some((
         sighting,
@@ -275,7 +235,7 @@ fn read_group(entries: &ValueRef, evidence: &ValueRef) -> Option<SigmaGroup> {
         read_integer(entry).map(GroupEntry::Number).or_else(|| read_text(entry).map(GroupEntry::Digest))
     };
     let read_item = |item: &ValueRef| match read_array(item)? {
-        [at, sender, log] => Some((read_time(at)?, read_text(sender)?, read_text(log)?, None)),
+        [at, sender, log] => Some((read_time(at)?, read_text(sender)?, read_text(log)?)),
         _ => None,
     };
     let entries = read_map(entries, |entry, at| Some((read_entry(entry)?, read_time(at)?)))?;

@@ -11,12 +11,11 @@ use serde::Deserialize;
 
 use super::Matches;
 use super::record::{Record, SEPARATOR};
-use crate::ecs::time::OwnTime;
 use crate::event::Event;
 use crate::memory::key::{Key, Kind, Topic};
-use crate::memory::log_times::{CountedLog, find_excess_span};
+use crate::memory::log_times::find_excess_span;
 use crate::memory::table::{Table, Terms, rate_count};
-use crate::memory::{GroupEntry, MAX_LATE_EVENTS, SigmaGroup, Value, choose_surplus};
+use crate::memory::{GroupEntry, MAX_LATE_EVENTS, SigmaGroup, Value};
 use crate::text::{cut, detach, digest};
 
 /// The estimated memory of an empty group with its key, and of each entry.
@@ -88,7 +87,6 @@ impl Correlation {
         table: &mut Table,
         matches: &Matches<'a>,
         event: &Event,
-        time: Option<OwnTime>,
     ) -> Option<(&'a Record<'a>, Evidence)> {
         let mut serial = None;
         // The last step comes first, so that one event cannot take two steps of a sequence.
@@ -104,12 +102,12 @@ impl Correlation {
             let serial = *serial.get_or_insert_with(|| table.next_serial());
             if self.add_match(&mut group.entries, position, record, event, serial) {
                 table.remove(&key);
-                return Some((record, self.collect_evidence(group, event, time)));
+                return Some((record, self.collect_evidence(group, event)));
             }
             if group.entries.is_empty() {
                 table.remove(&key);
             } else {
-                self.update_evidence(&mut group, event, time, is_first_step);
+                self.update_evidence(&mut group, event, is_first_step);
                 self.store(table, &key, group, event);
             }
         }
@@ -120,18 +118,18 @@ impl Correlation {
         (at - other_at).abs() <= self.timespan_s
     }
 
-    fn collect_evidence(&self, group: SigmaGroup, event: &Event, time: Option<OwnTime>) -> Evidence {
+    fn collect_evidence(&self, group: SigmaGroup, event: &Event) -> Evidence {
         let near = group.evidence.iter().filter(|(at, ..)| self.is_near(*at, event.read_at()));
-        let all = near.clone().map(|(_, sender, log, time)| CountedLog { sender, log, time: *time });
-        let all = all.chain([CountedLog::new(event, time)]);
+        let all = near.clone().map(|(_, sender, log)| (&sender[..], &log[..]));
+        let all = all.chain([(&event.sender_id()[..], &event.full_log[..])]);
         let log_span_s = find_excess_span(all, self.timespan_s as i64, event.at);
         let (senders, logs) =
-            near.rev().take(MAX_EVIDENCE).map(|(_, sender, log, _)| (sender.clone(), log.clone())).unzip();
+            near.rev().take(MAX_EVIDENCE).map(|(_, sender, log)| (sender.clone(), log.clone())).unzip();
         Evidence { senders, logs, log_span_s }
     }
 
     /// Keep the first log and the last ones.
-    fn update_evidence(&self, group: &mut SigmaGroup, event: &Event, time: Option<OwnTime>, adds_event: bool) {
+    fn update_evidence(&self, group: &mut SigmaGroup, event: &Event, adds_event: bool) {
         let evidence = &mut group.evidence;
         if event.age_s <= 0.0 {
             evidence.retain(|(at, ..)| self.is_near(*at, event.read_at()));
@@ -141,17 +139,17 @@ impl Correlation {
                 evidence.drain(1..=evidence.len() - MAX_EVIDENCE);
             }
             let log = detach(&cut(&event.full_log, 0, MAX_EVIDENCE_BYTES));
-            evidence.push((event.read_at(), detach(event.sender_id()), log, time));
+            evidence.push((event.read_at(), detach(event.sender_id()), log));
         }
     }
 
     fn store(&self, table: &mut Table, key: &Key, group: SigmaGroup, event: &Event) {
-        let logs_bytes: usize = group.evidence.iter().map(|(_, _, log, _)| log.len()).sum();
+        let logs_bytes: usize = group.evidence.iter().map(|(.., log)| log.len()).sum();
         let terms = Terms {
             sender: event.sender_id(),
             size: GROUP_BYTES + ENTRY_BYTES * (group.entries.len() + group.evidence.len()) + logs_bytes,
             at: event.at,
-            expires_at: event.at + event.late_window_s + self.timespan_s,
+            expires_at: event.at + self.timespan_s,
             worth: rate_count(group.entries.len(), self.count - 1),
         };
         table.put(key, Value::SigmaGroup(group), terms);
@@ -176,7 +174,7 @@ impl Correlation {
             }
         };
         if is_late {
-            return self.add_late_entry(entries, entry, at, event.is_fetched());
+            return self.add_late_entry(entries, entry, at);
         }
         entries.shift_remove(&entry);
         entries.insert(entry, at);
@@ -197,7 +195,7 @@ impl Correlation {
     }
 
     /// Sort a late event in. Return True if one time span holds it together with enough other entries.
-    fn add_late_entry(&self, entries: &mut Entries, entry: GroupEntry, at: f64, is_fetched: bool) -> bool {
+    fn add_late_entry(&self, entries: &mut Entries, entry: GroupEntry, at: f64) -> bool {
         let near = entries.iter().filter(|&(other, &seen_at)| *other != entry && self.is_near(seen_at, at));
         let mut times: Vec<f64> = near.map(|(_, &seen_at)| seen_at).chain([at]).collect();
         times.sort_by(f64::total_cmp);
@@ -206,12 +204,7 @@ impl Correlation {
         }
         entries.entry(entry).and_modify(|seen_at| *seen_at = seen_at.max(at)).or_insert(at);
         entries.sort_by(|_, one, _, other| one.total_cmp(other));
-        let place = entries.partition_point(|_, &seen_at| seen_at <= at);
-        if !is_fetched {
-            entries.drain(..entries.len().saturating_sub(self.count + MAX_LATE_EVENTS));
-        } else if let Some(index) = choose_surplus(entries.len(), place, self.count) {
-            entries.shift_remove_index(index);
-        }
+        entries.drain(..entries.len().saturating_sub(self.count + MAX_LATE_EVENTS));
         false
     }
 }

@@ -12,9 +12,9 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use indexmap::IndexSet;
-use serde::Deserialize;
 
-use super::record::{Record, SEPARATOR, WHOLE_TEXT, to_key};
+use super::json_products::{Completion, PRODUCTS, Product};
+use super::record::{Reader, Record, SEPARATOR, WHOLE_TEXT, to_key};
 use crate::event::Event;
 use crate::json::{self, Json};
 use crate::text::{constant, format_number, parse};
@@ -24,44 +24,27 @@ const MAX_LEVELS: usize = 12;
 /// The length of a dotted key. Members with longer ones are skipped.
 const MAX_KEY_BYTES: usize = 256;
 
-/// One `<sigma>` of a product; see `garrison.analysis.decoders.products.SigmaFormat`.
-#[derive(Debug, Deserialize)]
-pub struct SigmaFormat {
-    pub sources: Vec<String>,
-    marks: Vec<(Bytes, Vec<Bytes>)>,
-    names: Vec<(Bytes, Bytes)>,
-    completion: Option<Completion>,
-}
-
-/// The fields that need more than another name.
-#[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Completion {
-    CommandLine,
-    DnsClient,
-    WorkspaceReport,
-    WorkspaceLog,
-    SignIn,
-}
+pub const JSON: Reader = Reader::new(read, || PRODUCTS.iter().flat_map(|product| product.sources).copied().collect());
 
 type Member = (Bytes, Json);
 
-/// Return the record of the first format whose marks the log has.
-pub fn read<'a>(event: &Event, formats: &'a [SigmaFormat]) -> Option<Record<'a>> {
+fn read(event: &Event) -> Vec<Record<'static>> {
     if !event.log.starts_with(b"{") {
-        return None;
+        return Vec::new();
     }
     // The JSON decoder reports a log that is invalid.
-    let parsed = json::parse(&event.log).ok()?;
+    let Ok(parsed) = json::parse(&event.log) else { return Vec::new() };
     let members = list_unwrapped_members(&parsed.value);
-    let format =
-        formats.iter().find(|format| format.marks.iter().all(|(name, values)| has_mark(&members, name, values)))?;
-    let mut record = Record::new(format.sources.iter().map(String::as_str).collect());
-    for (key, values) in Lists::collect(format, &members).0 {
+    let Some(product) = PRODUCTS.iter().find(|product| product.marks.iter().all(|mark| has_mark(&members, mark)))
+    else {
+        return Vec::new();
+    };
+    let mut record = Record::new(product.sources.to_vec());
+    for (key, values) in Lists::collect(product, &members).0 {
         record.set(key, join_distinct(values));
     }
     record.set(WHOLE_TEXT, event.log.clone());
-    Some(record)
+    vec![record]
 }
 
 /// Return the members of a log, with those in Azure's `properties` and in the wrapper of an agent's module.
@@ -73,10 +56,11 @@ fn list_unwrapped_members(log: &Json) -> Vec<&Member> {
 }
 
 /// The last of equal names counts.
-fn has_mark(members: &[&Member], name: &[u8], values: &[Bytes]) -> bool {
-    match members.iter().rfind(|(own, _)| own.eq_ignore_ascii_case(name)) {
+fn has_mark(members: &[&Member], mark: &str) -> bool {
+    let (name, values) = mark.split_once('=').unwrap_or((mark, ""));
+    match members.iter().rfind(|(own, _)| own.eq_ignore_ascii_case(name.as_bytes())) {
         Some(_) if values.is_empty() => true,
-        Some((_, Json::Text(text) | Json::Number(text))) => values.contains(text),
+        Some((_, Json::Text(text) | Json::Number(text))) => values.split('|').any(|value| text == value),
         _ => false,
     }
 }
@@ -93,18 +77,16 @@ fn join_distinct(values: Vec<Bytes>) -> Bytes {
 struct Lists(HashMap<Vec<u8>, Vec<Bytes>>);
 
 impl Lists {
-    fn collect(format: &SigmaFormat, members: &[&Member]) -> Self {
+    fn collect(product: &Product, members: &[&Member]) -> Self {
         let mut lists = Self::default();
         for (name, value) in members {
             lists.add(&to_key(name), value, 1);
         }
-        for (sigma_name, own_name) in &format.names {
+        for (sigma_name, own_name) in product.names {
             let values = lists.get(to_key(own_name)).to_vec();
             lists.0.entry(to_key(sigma_name)).or_default().extend(values);
         }
-        if let Some(completion) = format.completion {
-            lists.complete(completion, members);
-        }
+        lists.complete(product.completion, members);
         lists
     }
 
@@ -135,6 +117,7 @@ impl Lists {
 
     fn complete(&mut self, completion: Completion, members: &[&Member]) {
         match completion {
+            Completion::None => {}
             Completion::CommandLine => self.set("commandline", vec![self.get("commandline").join(&b' ').into()]),
             Completion::DnsClient => {
                 // Rules mean the client, but a response names the server first.
@@ -181,19 +164,15 @@ impl Lists {
 fn format_value(value: &Json) -> Bytes {
     match value {
         Json::Text(text) => text.clone(),
-        Json::Number(digits) => parse_whole_number(digits).map_or_else(|| format_fraction(digits), format_number),
+        Json::Number(digits) => {
+            parse_whole_number(digits).map_or_else(|| json::format_field_number(digits), format_number)
+        }
         _ => {
             let mut out = Vec::new();
             write_json(&mut out, value);
             out.into()
         }
     }
-}
-
-/// Return the shortest decimal form, as rules write it. An extreme number would have hundreds of digits.
-fn format_fraction(digits: &Bytes) -> Bytes {
-    let number = json::to_float(digits);
-    if (1e-30..1e30).contains(&number.abs()) { format_number(number) } else { json::format_field_number(digits) }
 }
 
 /// Return a whole number of up to 64 bits. Ids are that long, so they must not be rounded.

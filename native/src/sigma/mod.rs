@@ -11,6 +11,7 @@ mod audit_records;
 mod conditions;
 mod correlation;
 mod index;
+mod json_products;
 mod json_records;
 mod record;
 mod sensor_records;
@@ -26,7 +27,6 @@ use bytes::Bytes;
 use indexmap::{IndexMap, IndexSet};
 use serde::Deserialize;
 
-use crate::ecs::products::Products;
 use crate::event::Event;
 use crate::memory::Memory;
 use crate::patterns::literal::PreparedLog;
@@ -36,7 +36,6 @@ use crate::verdict::{Layer, MitreMark, RuleInfo, Verdict};
 use conditions::Condition;
 use correlation::{Correlation, Evidence};
 use index::Index;
-use json_records::SigmaFormat;
 use record::Record;
 use sources::Readers;
 
@@ -51,7 +50,6 @@ pub struct SigmaRules {
     sources: HashMap<String, SourceRules>,
     /// Each follows the correlations that it counts.
     correlations: Vec<Correlation>,
-    json_formats: Vec<SigmaFormat>,
     #[serde(skip)]
     readers: OnceLock<Readers>,
 }
@@ -106,8 +104,7 @@ impl SigmaRules {
     }
 
     fn read_records(&self, event: &Event) -> Vec<Record<'_>> {
-        let select = || Readers::select(self.sources.keys().map(String::as_str).collect(), &self.json_formats);
-        self.readers.get_or_init(select).read(event, &self.json_formats)
+        self.readers.get_or_init(|| Readers::select(self.sources.keys().map(String::as_str).collect())).read(event)
     }
 
     /// Return the first rule with the groups, techniques and matches of all.
@@ -144,7 +141,6 @@ impl SourceRules {
 #[derive(Debug)]
 pub struct SigmaRun<'a> {
     pub rules: &'a SigmaRules,
-    pub products: &'a Products,
     pub cache: &'a mut SigmaCache,
     pub memory: &'a mut Memory,
     pub limit: &'a mut WorkLimit,
@@ -196,9 +192,7 @@ impl SigmaRun<'_> {
             if !correlation.counts_one_of(matches) || self.is_excepted(correlation.rule, event, log) {
                 continue;
             }
-            if let Some((record, evidence)) =
-                correlation.count(&mut self.memory.table, matches, event, self.products.find_time(event))
-            {
+            if let Some((record, evidence)) = correlation.count(&mut self.memory.table, matches, event) {
                 matches.insert(correlation.rule, record);
                 last_evidence = Some(evidence);
             }

@@ -5,14 +5,13 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::json_records::SigmaFormat;
 use super::record::{Reader, Record, WHOLE_TEXT, to_key};
 use super::{audit_records, json_records, sensor_records, text_records, windows_records};
 use crate::event::{Event, queue};
 
 const DECODER_SOURCE: &str = "decoder/";
 
-static READERS: [Reader; 8] = [
+static READERS: [Reader; 9] = [
     windows_records::WINDOWS,
     windows_records::LINUX_SYSMON,
     audit_records::AUDIT,
@@ -20,10 +19,11 @@ static READERS: [Reader; 8] = [
     text_records::ACCESS_LOG,
     text_records::DNS_QUERIES,
     text_records::FORTIGATE,
+    json_records::JSON,
     sensor_records::SENSORS,
 ];
 
-/// Return each built-in log source, with the keys of all fields that its records can have; None if they can have any.
+/// Return each log source, with the keys of all fields that its records can have; None if they can have any.
 pub fn list_source_keys() -> HashMap<&'static str, Option<Vec<Vec<u8>>>> {
     let mut sources = HashMap::new();
     for reader in &READERS {
@@ -42,27 +42,22 @@ pub fn list_source_keys() -> HashMap<&'static str, Option<Vec<Vec<u8>>>> {
 #[derive(Debug)]
 pub(super) struct Readers {
     formats: Vec<&'static Reader>,
-    reads_json: bool,
     decoder_sources: Vec<String>,
 }
 
 impl Readers {
-    pub fn select(sources: HashSet<&str>, json_formats: &[SigmaFormat]) -> Self {
+    pub fn select(sources: HashSet<&str>) -> Self {
         let is_needed = |reader: &&Reader| (reader.list_sources)().iter().any(|source| sources.contains(source));
         let decoder_sources = sources.iter().filter(|source| source.starts_with(DECODER_SOURCE));
         Self {
             formats: READERS.iter().filter(is_needed).collect(),
-            reads_json: json_formats.iter().flat_map(|own| &own.sources).any(|own| sources.contains(own.as_str())),
             decoder_sources: decoder_sources.map(|&source| source.to_owned()).collect(),
         }
     }
 
-    pub fn read<'a>(&'a self, event: &Event, json_formats: &'a [SigmaFormat]) -> Vec<Record<'a>> {
+    pub fn read(&self, event: &Event) -> Vec<Record<'_>> {
         let formats = self.formats.iter().filter(|reader| reader.reads_modules || !queue::is_module(event.queue));
         let mut records: Vec<Record> = formats.flat_map(|reader| (reader.read)(event)).collect();
-        if self.reads_json && !queue::is_module(event.queue) {
-            records.extend(json_records::read(event, json_formats));
-        }
         let Some(decoder) = &event.decoder else { return records };
         let is_own = |source: &&str| {
             let name = &source[DECODER_SOURCE.len()..];

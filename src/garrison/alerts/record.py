@@ -8,7 +8,7 @@ Source: docs/protocol/alerts.md.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import tzinfo
 from typing import Any, NamedTuple
 
@@ -24,13 +24,14 @@ from garrison.alerts.rotation import (
     FIREWALL_TEXT,
     OutputStream,
 )
-from garrison.alerts.spool_record import AGE_FIELD, SpoolBatch
+from garrison.alerts.spool_record import AGE_FIELD, FIELD_COLUMNS, HASH_FIELDS, SpoolBatch, pick_column_values
 from garrison.alerts.stored_text import encode_log_text
 from garrison.analysis.core_faults import log_core_fault
 from garrison.analysis.event import MitreMark, RuleInfo, Verdict
 from garrison.analysis.native import RecordWriter, Verdicts
 
 _STREAMS = (ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT, FIREWALL_TEXT)
+_COLUMNS = [[name.encode() for name in names] for names in (*FIELD_COLUMNS.values(), HASH_FIELDS)]
 
 RuleTest = Callable[[RuleInfo], bool]
 
@@ -126,12 +127,14 @@ class RecordSource:
         """Return the lines of a `syscheck` object in alerts.log."""
         return LINE_END.join(format_fim_lines(syscheck)) + LINE_END
 
-    def encode_syscheck_fields(self, syscheck: Mapping[str, Any], age_ms: int | None) -> bytes:
-        """Return the fields of a `syscheck` object as the spool stores them."""
+    def list_syscheck_fields(
+        self, syscheck: Mapping[str, Any], age_ms: int | None
+    ) -> tuple[list[bytes | None], bytes]:
+        """Return the values of the spool's columns for a `syscheck` object, and all its fields as JSON."""
         members = {f"syscheck.{name}": value for name, value in syscheck.items()}
         if age_ms is not None:
             members[AGE_FIELD] = str(age_ms)
-        return encode_json(members)
+        return pick_column_values(members), encode_json(members)
 
 
 class RecordFormatter:
@@ -143,7 +146,7 @@ class RecordFormatter:
             for name in (context.cluster_name, context.node_name)
         )
         names = encode_log_text(context.manager_name), cluster, node
-        self._writer = RecordWriter(plan, names, RecordSource(context, zone))
+        self._writer = RecordWriter(plan, names, _COLUMNS, RecordSource(context, zone))
 
     def format_batch(self, verdicts: Verdicts, offset: int, can_respond: RuleTest | None = None) -> Records:
         """Return the records of a batch whose first alert will stand at `offset`. An event that fails is logged.
@@ -174,12 +177,9 @@ class RecordFormatter:
 def build_logtest_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:
     """Build the alert object that logtest shows. Invalid UTF-8 appears as with `surrogateescape`.
 
-    Unlike in real alerts, a rule level of 0 is included, as the last field of `rule`. The normalized fields are left
-    out, because scripts compare this object with that of a stock manager.
+    Unlike in real alerts, a rule level of 0 is included, as the last field of `rule`.
     """
-    alert: dict[str, Any] = decode_json(
-        RecordFormatter(SinkPlan(), context).format_alert(replace(verdict, ecs=None), alert_id)
-    )
+    alert: dict[str, Any] = decode_json(RecordFormatter(SinkPlan(), context).format_alert(verdict, alert_id))
     if verdict.rule is not None and verdict.rule.level == 0:
         alert["rule"]["level"] = 0
     return alert

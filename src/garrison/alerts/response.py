@@ -22,7 +22,6 @@ from typing import Any
 from garrison.analysis.event import LOCAL_AGENT, Event, RuleInfo, Verdict
 from garrison.analysis.patterns import OSMATCH, OSREGEX, Pattern, compile_pattern
 from garrison.config.model import RespondingConfig, ResponseConfig
-from garrison.core.ecs import NORMALIZED
 from garrison.core.user_names import SAFE_USER_NAME
 from garrison.wire.audit_event import AUDIT_QUEUE
 from garrison.wire.blocks import OrderedBlock, make_target
@@ -47,7 +46,7 @@ _WINDOWS_ADDRESS = b"win.eventdata.ipaddress"
 """Stock programs read the address from this field when an alert has no `srcip`."""
 _AGENT_ID = re.compile(rb"[0-9]{3,8}")
 _MAPPED = b"::ffff:"
-_LONG_TEXTS = ("previous_output", "previous_log", "full_log", NORMALIZED)
+_LONG_TEXTS = ("previous_output", "previous_log", "full_log")
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -174,7 +173,6 @@ def _is_valid_ip_address(text: bytes) -> bool:
 def _remove_dstuser(alert: bytes) -> bytes:
     value = _decode_alert(alert)
     value["data"].pop("dstuser", None)
-    value.pop(NORMALIZED, None)
     return _encode_alert(value)
 
 

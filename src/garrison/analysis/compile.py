@@ -6,7 +6,6 @@ import re
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from garrison.analysis.decoders.products import Product, check_site_products, list_starter_products
 from garrison.analysis.decoders.tree import ForestBuilder, decoder_names
 from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import DiagnosticReport
@@ -15,20 +14,13 @@ from garrison.analysis.parsed_files import PARSED_FILES_CACHE, ParsedFiles
 from garrison.analysis.program import Program, Rule, StarterLayer
 from garrison.analysis.roster import find_ambiguous_agent_fields, names_agent_fields
 from garrison.analysis.rules import cdb
-from garrison.analysis.rules.conditions import ECS_PREFIX
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.rules.tree import TreeBuilder
 from garrison.analysis.sigma.compile import list_duplicate_rule_id_warnings, list_unknown_decoder_warnings
 from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile
-from garrison.analysis.starter import (
-    MAPPED_LOGIN_ID,
-    ROOT_IDS,
-    STRICT_FILES,
-    is_starter_ruleset_file,
-    remap_conflicting_ids,
-)
+from garrison.analysis.starter import ROOT_IDS, STRICT_FILES, is_starter_ruleset_file, remap_conflicting_ids
 from garrison.core.errors import Diagnostic, RuleError
 from garrison.ruleset import LISTS as STARTER_LISTS
 
@@ -46,10 +38,8 @@ def compile_program(source: Source, *, parsed: ParsedFiles = PARSED_FILES_CACHE)
     if source.thresholds.is_strict:
         source = _leave_out_further_layers(source, parsed)
     diagnostics: list[Diagnostic] = list(source.faults)
-    forests, products, missing = _parse_and_link_decoders(source, parsed, diagnostics)
+    forests, missing = _parse_and_link_decoders(source, parsed, diagnostics)
     names = decoder_names(forests.build_merged_forest().roots())
-    diagnostics += check_site_products(products, names | missing)
-    replaced = {product.name for product in products}
     # The first of equal keys counts, so a site's line replaces that of the starter ruleset.
     texts = {name: source.lists.get(name, b"") + b"\n" + text for name, text in STARTER_LISTS.items()}
     lists = {
@@ -57,7 +47,7 @@ def compile_program(source: Source, *, parsed: ParsedFiles = PARSED_FILES_CACHE)
         for name, text in {**source.lists, **texts}.items()
     }
     sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
-    sigma = parsed.get_sigma_program(sigma_sets, source.thresholds, products)
+    sigma = parsed.get_sigma_program(sigma_sets, source.thresholds)
     files = [
         parsed.parse_rules(file) for file in _sort_starter_files_first(source.rules) if file not in sigma_sets
     ]
@@ -85,11 +75,7 @@ def compile_program(source: Source, *, parsed: ParsedFiles = PARSED_FILES_CACHE)
     diagnostics += list_unknown_decoder_warnings(sigma, names)
     diagnostics += cdb.find_idle_line_warnings(lists)
     intel_fields, field_warnings = parse_intel_fields(lists[INTEL_FIELDS].values)
-    starter, login_id = None, order.moved_ids.get(MAPPED_LOGIN_ID, MAPPED_LOGIN_ID)
-
-    def is_login_top(rule: Rule) -> bool:
-        return rule.info.id == login_id
-
+    starter = None
     if any(rule.is_starter for rule in tree.rules):
         starter = StarterLayer(
             decoders=forests.starter,
@@ -98,8 +84,6 @@ def compile_program(source: Source, *, parsed: ParsedFiles = PARSED_FILES_CACHE)
             open_roots=tree.select_roots(
                 lambda rule: rule.is_starter or _may_match_starter_fields(rule, site_decoders)
             ),
-            login_roots=tree.select_roots(is_login_top, is_ecs=True),
-            ecs_roots=tree.select_roots(lambda rule: not is_login_top(rule), is_ecs=True),
             is_base=not order.has_own_roots,
         )
     program = Program(
@@ -121,16 +105,6 @@ def compile_program(source: Source, *, parsed: ParsedFiles = PARSED_FILES_CACHE)
         lists=lists,
         sigma=replace(sigma, exceptions=exceptions.by_uuid) if exceptions.by_uuid else sigma,
         intel_fields=intel_fields,
-        site_products=tuple(products),
-        starter_products=tuple(
-            product for product in list_starter_products() if product.name not in replaced
-        ),
-        is_strict=source.thresholds.is_strict,
-        reads_ecs=any(
-            ECS_PREFIX in file.text.lower()
-            for file in source.rules
-            if file not in sigma_sets and not is_starter_ruleset_file(file.path)
-        ),
         reads_agents=names_agent_fields(
             file.text for file in source.rules if not file.path.endswith(SET_SUFFIX)
         ),
@@ -183,15 +157,14 @@ def _sort_starter_files_first(files: Iterable[SourceFile]) -> list[SourceFile]:
 
 def _parse_and_link_decoders(
     source: Source, parsed: ParsedFiles, diagnostics: list[Diagnostic]
-) -> tuple[ForestBuilder, list[Product], set[bytes]]:
+) -> tuple[ForestBuilder, set[bytes]]:
     """Parse the decoder files and link children to their parents.
 
-    Returns the decoder trees, the products in these files, and the names of the decoders in broken files.
+    Returns the decoder trees, and the names of the decoders in broken files.
     """
-    forests, products, missing = ForestBuilder(), list[Product](), set[bytes]()
+    forests, missing = ForestBuilder(), set[bytes]()
     for file in _sort_starter_files_first(source.decoders):
-        decoders, own_products, report = parsed.parse_decoders(file)
-        products += own_products
+        decoders, report = parsed.parse_decoders(file)
         if report.has_errors:
             missing.update(match[1] for match in _ANY_DECODER.finditer(file.text))
         for decoder in decoders:
@@ -200,7 +173,7 @@ def _parse_and_link_decoders(
         diagnostics += report.sorted_diagnostics
         if report.has_errors:
             missing.update(match[1] for match in _ANY_DECODER.finditer(file.text))
-    return forests, products, missing
+    return forests, missing
 
 
 class _RuleOrder:

@@ -296,14 +296,6 @@ class Verdict:
     """The owner of a past event whose host has another one now. It is empty for the site."""
     enrichment: Enrichment | None = None
     """The event's hits and places as the core keeps them; None without any."""
-    ecs: dict[str, bytes] | None = None
-    """The event's normalized fields; see `garrison.core.ecs`. Hashes have a blank between them."""
-    hides_ecs: bool = False
-    """True for a strict ruleset, whose alerts do not show those fields."""
-
-    def format_ecs(self) -> dict[str, str]:
-        """Return the normalized fields as texts for people."""
-        return {name: value.decode(errors="backslashreplace") for name, value in (self.ecs or {}).items()}
 
     def find_further(self, layer: str) -> Verdict | None:
         """Return the highest further verdict of this layer; None if the layer has none."""

@@ -11,13 +11,11 @@ from dataclasses import replace
 from typing import Any
 
 from garrison.analysis.decoders.file import DecoderText, parse_decoder_file
-from garrison.analysis.decoders.products import Product
 from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.rules.file import read_rule_file
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.sigma.compile import compile_sigma
 from garrison.analysis.sigma.program import SigmaProgram
-from garrison.analysis.sigma.sources import list_json_formats
 from garrison.analysis.source import SourceFile, Thresholds
 
 MAX_BYTES = 16 << 20
@@ -33,18 +31,18 @@ class ParsedFiles:
         self._entries: OrderedDict[tuple[str, SourceFile], tuple[Any, DiagnosticReport]] = OrderedDict()
         self._sigma: tuple[object, SigmaProgram] = (None, SigmaProgram())
 
-    def parse_decoders(self, file: SourceFile) -> tuple[list[DecoderText], list[Product], DiagnosticReport]:
-        """Return the decoders, products and diagnostics of a decoder file, parsing it only if it is not cached."""
+    def parse_decoders(self, file: SourceFile) -> tuple[list[DecoderText], DiagnosticReport]:
+        """Return the decoders and diagnostics of a decoder file, parsing it only if it is not cached."""
         cached = self._get_cached_parse_result("decoders", file)
         if cached is None:
             report = DiagnosticReport(file.path)
             cached = self._cache_parse_result("decoders", file, parse_decoder_file(file.text, report), report)
-        texts, products = cached[0]
+        texts: list[DecoderText] = cached[0]
         copies = [
             replace(text, node=replace(text.node, children=[]) if text.node is not None else None)
             for text in texts
         ]
-        return copies, products, _copy_diagnostic_report(cached[1])
+        return copies, _copy_diagnostic_report(cached[1])
 
     def parse_rules(self, file: SourceFile) -> tuple[list[RuleText], DiagnosticReport]:
         """Return the rules and diagnostics of a rule file, parsing it only if it is not cached."""
@@ -54,18 +52,15 @@ class ParsedFiles:
             cached = self._cache_parse_result("rules", file, read_rule_file(file.text, report), report)
         return cached[0], _copy_diagnostic_report(cached[1])
 
-    def get_sigma_program(
-        self, files: tuple[SourceFile, ...], thresholds: Thresholds, site_products: list[Product]
-    ) -> SigmaProgram:
+    def get_sigma_program(self, files: tuple[SourceFile, ...], thresholds: Thresholds) -> SigmaProgram:
         """Return the compiled Sigma rules of `files`.
 
         The last result is cached, so that changes to other ruleset files do not recompile them.
         """
-        formats = list_json_formats(site_products)
         key, program = self._sigma
-        if key != (files, thresholds, formats):
-            program = compile_sigma(files, thresholds, formats)
-            self._sigma = (files, thresholds, formats), program
+        if key != (files, thresholds):
+            program = compile_sigma(files, thresholds)
+            self._sigma = (files, thresholds), program
         return program
 
     def _get_cached_parse_result(

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from garrison.analysis.decoders.products import Product
 from garrison.analysis.event import DecoderInfo, RuleInfo
 from garrison.analysis.intel_fields import IntelFieldRow
 from garrison.analysis.native import Ruleset
@@ -244,8 +243,6 @@ class Rule:
     """True if only the starter layer has the rule: it is a starter rule, or stands only below such rules."""
     is_intel: bool = False
     """True if only the layer `intel` has the rule: it tests `@subject`, or stands only below such rules."""
-    is_ecs_top: bool = False
-    """True for a top rule that tests a normalized field. It has a search of its own in the starter layer."""
     silences_starter: bool = False
     """True if the site wrote the rule to silence its events. The starter layer does not see them."""
     former_level: int = 0
@@ -307,8 +304,7 @@ class StarterLayer:
     """The starter ruleset's decoders and rules, with the site's rules below them. Source: docs/layers.md.
 
     An event without a rule in the first layer tries `open_roots`. They also have the site's top rules that may match
-    the fields of a starter decoder. `login_roots` have the starter's top rules that test normalized fields, and
-    `ecs_roots` those of the site.
+    the fields of a starter decoder.
 
     `is_base` is True if the site has no root rules of its own, so no stock ruleset. The first layer then has the
     starter's decoders after the site's.
@@ -318,8 +314,6 @@ class StarterLayer:
     decoder_names: frozenset[bytes]
     roots: list[RuleNode]
     open_roots: list[RuleNode]
-    login_roots: list[RuleNode]
-    ecs_roots: list[RuleNode]
     is_base: bool
 
     def accepts_site_decoder(self, name: bytes, categories: Iterable[str]) -> bool:
@@ -368,12 +362,6 @@ class Program:
     lists: Mapping[str, CdbList] = field(default_factory=dict)
     sigma: SigmaProgram = field(default_factory=SigmaProgram)
     intel_fields: tuple[IntelFieldRow, ...] = ()
-    site_products: tuple[Product, ...] = ()
-    starter_products: tuple[Product, ...] = ()
-    """The shipped mappings that the site has not replaced."""
-    is_strict: bool = False
-    reads_ecs: bool = False
-    """True if a rule of the site may read normalized fields."""
     reads_agents: bool = False
     """True if a rule may read the customer, the groups or a label of agents."""
     warnings: tuple[Diagnostic, ...] = ()
@@ -396,8 +384,7 @@ class Program:
 
     def list_root_rules(self) -> list[RuleNode]:
         """Return the root rules of all layers."""
-        layer = self.starter
-        return self.roots + layer.open_roots + layer.login_roots + layer.ecs_roots if layer else self.roots
+        return self.roots + self.starter.open_roots if self.starter else self.roots
 
     def find_audit_rules(self) -> set[int]:
         """Return the ids of the rules that only audit events reach. No other sender may name them."""

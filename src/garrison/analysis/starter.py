@@ -14,9 +14,6 @@ from garrison.ruleset import NAMES
 ROOT_IDS = 10
 """Rules with an id below this value are roots of the rule tree, as in Wazuh 4.x."""
 
-MAPPED_LOGIN_ID = 207010
-"""The top rule for the logins that a site's mapping names. It sees no other event."""
-
 MOVE_STEP = 10_000
 MOVED_IDS = range(210_000, 300_000)
 """The id range for renumbered starter rules, between the starter ruleset's ids and those of Sigma rules."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Mapping
-from functools import lru_cache
 from hashlib import blake2b
 from typing import Any
 
@@ -32,10 +31,8 @@ from garrison.analysis.program import (
 from garrison.analysis.rules.conditions import Field, builtin_field, dynamic_field, name_field
 from garrison.analysis.sigma.program import build_sigma_table
 from garrison.analysis.starter import is_starter_ruleset_file
-from garrison.core.ecs import CATEGORY_GROUPS, FIELDS, OUTCOME_GROUPS, USUAL_TIME_MEMBERS
 
 _SITE_DECODERS = "etc/decoders/"
-_COUNTED_LOGIN_GROUPS = ("service_login_failed", "service_login_accepted", "password_accepted", "sshd")
 
 Row = dict[str, Any]
 
@@ -101,8 +98,6 @@ class _TableWriter:
                 "decoder_names": starter.decoder_names,
                 "roots": self._number_nodes(starter.roots),
                 "open_roots": self._number_nodes(starter.open_roots),
-                "login_roots": self._number_nodes(starter.login_roots),
-                "ecs_roots": self._number_nodes(starter.ecs_roots),
                 "is_base": starter.is_base,
             },
             "intel_roots": self._number_nodes(
@@ -116,8 +111,6 @@ class _TableWriter:
                 )
             ),
             "intel_fields": program.intel_fields,
-            "products": self._build_products(),
-            "reads_ecs": program.reads_ecs,
             "sigma": build_sigma_table(program.sigma),
             "log_alert_level": program.log_alert_level,
         }
@@ -128,27 +121,6 @@ class _TableWriter:
             "forest": self._build_forest(self._program.decoders),
             "joins_windows_names": self._program.joins_windows_names,
             "reads_more_headers": self._program.reads_more_headers,
-        }
-
-    def _build_products(self) -> Row:
-        program, selectors = self._program, dict[bytes, list[Any]]()
-        products = (*program.site_products, *program.starter_products)
-        for place, product in enumerate(products):
-            for decoder, tests in product.selectors:
-                selectors.setdefault(decoder, []).append((place, tests))
-        return {
-            "products": [
-                (product.name, product.mappings, product.utc_offset_s, place < len(program.site_products))
-                for place, product in enumerate(products)
-            ],
-            "selectors": selectors,
-            "usual_names": [
-                (name.encode(), key) for key, field in FIELDS.items() for name in field.usual_names
-            ],
-            "usual_time_members": [name.encode() for name in USUAL_TIME_MEMBERS],
-            "categories": [name.encode() for name in CATEGORY_GROUPS],
-            "outcomes": [name.encode() for name in OUTCOME_GROUPS],
-            "is_strict": program.is_strict,
         }
 
     def _number_nodes(self, nodes: list[RuleNode]) -> list[int]:
@@ -207,7 +179,6 @@ class _TableWriter:
             "min_gain": rule.min_gain,
             "keeps_responses": rule.keeps_responses,
             "shared_node": self._shared_nodes.get(rule.info.id),
-            "meaning": _find_meaning(rule.info.groups),
             "is_for_audit": rule.info.id in self._audit_ids,
         }
 
@@ -245,7 +216,7 @@ class _TableWriter:
                 *map(dynamic_field, correlation.different_fields),
             ],
             "has_different_field": any(
-                dynamic_field(name).kind not in ("agent", "ecs") for name in correlation.different_fields
+                dynamic_field(name).kind != "agent" for name in correlation.different_fields
             ),
             "distinct": name_field(correlation.distinct)
             if correlation.distinct and not counts_hosts
@@ -258,20 +229,6 @@ class _TableWriter:
             "local_qualifier": blake2b(detail, digest_size=8).digest(),
             "shared_qualifier": blake2b(detail + b"shared", digest_size=8).digest(),
         }
-
-
-@lru_cache(maxsize=4_096)
-def _find_meaning(groups: bytes) -> tuple[int | None, ...]:
-    """Return the places of the first category and the first outcome that these groups of a rule name.
-
-    The third value is True if the counts of logins get the rule's events.
-    """
-    names = set(groups.decode("latin-1").replace(",", " ").split())
-    places = (
-        next((place for place, meant in enumerate(table.values()) if not meant.isdisjoint(names)), None)
-        for table in (CATEGORY_GROUPS, OUTCOME_GROUPS)
-    )
-    return *places, not names.isdisjoint(_COUNTED_LOGIN_GROUPS)
 
 
 def _split_description(rule: Rule) -> list[tuple[bytes, Field | None]]:

@@ -35,7 +35,6 @@ from garrison.cli.rules.logtest_jsonl import process_jsonl_requests
 from garrison.cli.rules.logtest_phases import (
     format_enrichment,
     format_layer_verdict,
-    format_normalized,
     format_phases,
     format_sigma_matches,
     format_warnings,
@@ -230,8 +229,6 @@ class LogTestPrompt:
             self._print_unless_quiet(enrichment)
         if "intel" in data:
             self._print_unless_quiet(format_layer_verdict("intel", data["intel"]))
-        if "normalized" in data:
-            self._print_unless_quiet(format_normalized(data["normalized"]))
         if "explain" in data:
             self._print_unless_quiet(
                 "\n**Explanation:\n" + "\n".join(f"\t{line}" if line else "" for line in data["explain"])

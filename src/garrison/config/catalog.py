@@ -232,9 +232,6 @@ MANAGER = (
         "remote", "A port for agents or for syslog. At most one block serves agents.", model.RemoteConfig
     ),
     _build_config_section_entry(
-        "remote/sender", "Syslog senders with an encoding or a time zone of their own.", model.SenderConfig
-    ),
-    _build_config_section_entry(
         "auth", "The enrollment of agents. Without this section it is off.", model.AuthConfig
     ),
     _build_config_section_entry(

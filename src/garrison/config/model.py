@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import IntEnum
-from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal, TypeVar
 
 from garrison.config.options import (
@@ -286,23 +285,6 @@ class AuthConfig(Options):
         return is_on and not (self.use_password or self.require_token) and self.ssl_agent_ca is None
 
 
-_ENCODING = validated_text_type(checks.is_syslog_encoding, "an encoding such as gbk, big5, cp1252 or utf-8")
-_TIME_ZONE = validated_text_type(checks.is_time_zone, "a time zone such as Asia/Shanghai")
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SenderConfig(Options):
-    """The options of one `<remote><sender>` block: syslog senders that differ from the others of their port."""
-
-    address: str = option(
-        "", NETWORK, "The senders. The narrowest network counts.", shown="required", is_ours=True
-    )
-    encoding: str = option("", _ENCODING, "The encoding of their lines.", shown="the port's", is_ours=True)
-    time_zone: str = option(
-        "", _TIME_ZONE, "The zone of their times that name none.", shown="the port's", is_ours=True
-    )
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoteConfig(Options):
     """The options of one `<remote>` block: a listener for agents or for syslog."""
@@ -378,27 +360,8 @@ class RemoteConfig(Options):
     tls_client_optional: bool = option(
         False, FLAG, "With `tls_client_ca`, also accepts senders without a certificate.", is_ours=True
     )
-    encoding: str = option(
-        "", _ENCODING, "The node converts syslog lines from this encoding to UTF-8.", is_ours=True
-    )
-    time_zone: str = option(
-        "", _TIME_ZONE, "The zone of times in syslog lines that name none.", shown="the node's", is_ours=True
-    )
-    senders: tuple[SenderConfig, ...] = ()
 
     OTHER_OPTIONS = declare_unused_options(NO_EFFECT, "rids_closing_time")
-
-    def map_time_zones(self) -> dict[IPv4Network | IPv6Network, str]:
-        """Return the zone of each network of syslog senders. An empty name means the node's zone."""
-        named = {
-            ip_network(one.address, strict=False): one.time_zone for one in self.senders if one.time_zone
-        }
-        allowed = (ip_network(text, strict=False) for text in self.allowed_ips if self.connection == "syslog")
-        return named | {
-            network: self.time_zone
-            for network in allowed
-            if not any(network[0] in wider and network[-1] in wider for wider in named)
-        }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

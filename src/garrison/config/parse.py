@@ -246,16 +246,8 @@ def _report_conflicting_listeners(
     diagnostics: Diagnostics,
 ) -> None:
     """Add an error to `diagnostics` if more than one `<remote>` block serves agents, or if enrollment uses the same TCP
-    port as the agents. An event does not name its port, so all ports must also agree on the zone of a network.
+    port as the agents.
     """
-    zones: dict[object, str] = {}
-    for section, remote in remotes:
-        for network, zone in remote.map_time_zones().items():
-            if zones.setdefault(network, zone) != zone:
-                message = f"another <remote> gives the senders {network} another time zone"
-                diagnostics.add(
-                    section.element.line, message, "use the same <time_zone>, or narrower <allowed-ips>"
-                )
     secure = [(section, remote) for section, remote in remotes if remote.connection == "secure"]
     for section, _ in secure[1:]:
         line = section.element.line

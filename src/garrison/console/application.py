@@ -20,7 +20,7 @@ from garrison.console.cookies import SESSION_COOKIE, YEAR_S, Cookies
 from garrison.console.languages import LANGUAGE_NAMES, ReaderLocale, choose_language, find_time_zone
 from garrison.console.login import LoginVisit, build_login_page
 from garrison.console.marks import fill_marks
-from garrison.console.navigation import CUSTOMER_PAGES, SEARCH_PAGES, keep_customer, remove_refused_links
+from garrison.console.navigation import remove_refused_links
 from garrison.console.page import File, Outcome, Page, PageRoute, PageRouter, Redirect, safe_local_path
 from garrison.console.page_table import all_login_routes
 from garrison.console.ports import (
@@ -42,7 +42,7 @@ from garrison.console.session import (
     error_message,
 )
 from garrison.console.translations import load_catalogs
-from garrison.console.visit import MAX_FIELDS, FormFields, Visit, decode_json_response
+from garrison.console.visit import FormFields, Visit, decode_json_response
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.log import printable
@@ -55,8 +55,6 @@ log = logging.getLogger(__name__)
 MAX_ANONYMOUS_FORM_BYTES = 16 * 1024
 MAX_FORM_BYTES = 12 << 20
 """The maximum size of a logged-in user's form. A ruleset file may have ten million bytes."""
-MAX_CUSTOMER_CHARS = 255
-"""A longer name is cut, because each link of a page repeats it. No group has such a name."""
 
 MESSAGES_COOKIE, CHANGE_COOKIE = "garrison-messages", "garrison-change"
 """They carry the messages for the next page, and a new value after each change, to whichever node comes next."""
@@ -317,10 +315,7 @@ class Console:
         if session is not None and "hx-request" not in request.headers:
             messages = list(context.messages)
             context.messages.clear()
-        asked = FormFields(request.query if request.query.count("&") < MAX_FIELDS else "")
-        customer = page.customer or asked["customer"][:MAX_CUSTOMER_CHARS]
         values = {
-            "customer_switch": (customer, asked) if request.path in CUSTOMER_PAGES else None,
             "session": session,
             "allows": session.is_action_allowed if session is not None else lambda action: False,
             "messages": messages,
@@ -335,8 +330,6 @@ class Console:
         html = render_template(
             self._templates, page.template, context.reader_locale, self._clock.now(), values
         )
-        if customer:  # the way back from an incident leads to the whole queue
-            html = keep_customer(html, customer, SEARCH_PAGES if page.customer else CUSTOMER_PAGES)
         return html if session is None else remove_refused_links(html, session.is_action_allowed)
 
     def _choose_locale(self, request: ConsoleRequest, cookies: Cookies) -> ReaderLocale:

@@ -26,7 +26,7 @@ _IN_TEXT = re.compile(
 )
 _NAME_FIELD = re.compile(
     r"(?:user|user_?name|user\.name|userid|uname_(?:before|after)|acct|actor|principal(?:email|name)"
-    r"|host[_.]?name|srchost|computer|workstationname|agent\.name|file\.path|syscheck\.path)\Z",
+    r"|host_?name|srchost|computer|workstationname|agent\.name|file\.path|syscheck\.path)\Z",
     re.IGNORECASE,
 )
 _DOMAIN_FIELD = re.compile(r"(?:domain|query|query_?name|question\.name|rrname|sni|host)\Z", re.IGNORECASE)

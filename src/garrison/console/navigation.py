@@ -9,8 +9,6 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
-from html import escape
-from urllib.parse import urlencode
 
 from garrison.console.languages import N_
 
@@ -106,12 +104,7 @@ SECTIONS: Mapping[str, Sequence[NavigationEntry]] = {
     ),
 }
 
-SEARCH_PAGES = ("/alerts", "/find", "/hunts")
-CUSTOMER_PAGES = ("/", "/incidents", *SEARCH_PAGES)
-"""The pages that the parameter `customer` confines. They show its switch."""
 
-_LINK_WITHOUT_CUSTOMER = re.compile(r'(<a\b[^<>]*? href=")(?![^"]*[?&;]customer=)(/\w*)(\?|(?=["#]))')
-_FORM = re.compile(r'<form\b[^<>]*? action="(/\w*)"[^<>]*>')
 _LINK = re.compile(r'(<a\b[^<>]*?) href="(/[^"?#]*)[^"]*"')
 _PAGES_WITH_OWN_RIGHTS = (
     "/hosts/",
@@ -150,22 +143,6 @@ def remove_refused_links(html: str, allows: Callable[..., bool]) -> str:
         return entry is not None and entry.path in refused and not path.startswith(_PAGES_WITH_OWN_RIGHTS)
 
     return _LINK.sub(lambda link: link[1] if is_refused(link[2]) else link[0], html) if refused else html
-
-
-def keep_customer(html: str, customer: str, paths: tuple[str, ...]) -> str:
-    """Return the page with the customer in each link and form that leads to one of these paths.
-
-    The customer stands in the address and in no cookie, so that each tab and each saved search has its own.
-    """
-    query = urlencode({"customer": customer})
-    field = f'<input type="hidden" name="customer" value="{escape(customer)}">'
-
-    def extend_link(link: re.Match[str]) -> str:
-        start, path, mark = link.groups()
-        return f"{start}{path}?{query}{mark and '&amp;'}" if path in paths else link[0]
-
-    html = _LINK_WITHOUT_CUSTOMER.sub(extend_link, html)
-    return _FORM.sub(lambda form: form[0] + field if form[1] in paths else form[0], html)
 
 
 def find_current_entry(path: str) -> NavigationEntry | None:

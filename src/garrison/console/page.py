@@ -20,8 +20,6 @@ class Page:
     template: str
     values: Mapping[str, Any] = field(default_factory=dict)
     status: int = 200
-    customer: str = ""
-    """The customer of the page's subject. The searches that the page opens stay with it."""
 
 
 @dataclass(frozen=True, slots=True)

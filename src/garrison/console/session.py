@@ -53,7 +53,6 @@ class BrowserSession:
     """The last seen value of the cookie that tells of changes through other nodes."""
     rights: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The user's RBAC effects (allow or deny) by action and resource."""
-    customers: Sequence[str] = ()
     denies_unnamed: bool = True
     """True if an action without a policy is denied."""
     progress: BulkProgress | None = None
@@ -110,7 +109,6 @@ class BrowserSessions:
         if len(self._sessions_by_id) > MAX_KNOWN_SESSIONS:
             del self._sessions_by_id[next(iter(self._sessions_by_id))]
         session.is_verified = description.is_verified
-        session.customers = description.customers
         session.store_permissions(description.rights)
         session.changes += change_mark != session.change_mark
         session.change_mark = change_mark

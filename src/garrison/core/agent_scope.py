@@ -49,17 +49,6 @@ class AgentScope:
         kept = frozenset(agent_ids)
         return AgentScope(self.ids & kept, (period for period in self.periods if period.agent_id in kept))
 
-    def keep_periods(self, periods: Iterable[AgentPeriod]) -> AgentScope:
-        """Return the part of the scope that lies within these periods."""
-        kept = []
-        for period in periods:
-            agent_id = period.agent_id
-            for own in [period] if agent_id in self.ids else self._periods_by_agent.get(agent_id, []):
-                since_ms, until_ms = max(own.since_ms, period.since_ms), min(own.until_ms, period.until_ms)
-                if since_ms < until_ms:
-                    kept.append(AgentPeriod(agent_id, since_ms, until_ms))
-        return AgentScope((), kept)
-
     def simplify(self, first_ms: int, last_ms: int) -> AgentScope:
         """Return a scope that is equal between these two times, with as few periods as possible."""
         ids, periods = set(self.ids), []

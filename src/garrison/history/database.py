@@ -30,7 +30,7 @@ _SETTINGS = {
     "autoload_known_extensions": "false",
     "enable_external_file_cache": "false",
 }
-PARQUET = "read_parquet(?, hive_partitioning = false, union_by_name = true)"
+PARQUET = "read_parquet(?, hive_partitioning = false)"
 """SQL that reads the Parquet files given in one query parameter. Build the parameter with `escape_glob_paths`."""
 
 
@@ -54,15 +54,12 @@ class HistoryDatabase:
         self._scratch_path = Path(f"/dev/fd/{self._scratch.fileno()}")
         self.scratch_table = f"read_parquet('{self._scratch_path}')"
         """SQL that reads the records of `load_scratch_table`."""
-        self._schema = _open_anonymous_file()
-        self._schema_path = Path(f"/dev/fd/{self._schema.fileno()}")
         self.duck = duckdb.connect(config={**_SETTINGS, "memory_limit": max_memory})
         self.duck.execute(
             "SET allowed_directories = ?", [[str((logs / ROOT).resolve()), *escape_glob_paths([logs / ROOT])]]
         )
         self.duck.execute(
-            f"SET allowed_paths = ['{self._scratch_path}', '{self._schema_path}']; "
-            "SET enable_progress_bar = false; "
+            f"SET allowed_paths = ['{self._scratch_path}']; SET enable_progress_bar = false; "
             "SET enable_external_access = false; SET lock_configuration = true"
         )
 
@@ -79,13 +76,7 @@ class HistoryDatabase:
         writer.add(block)
         return writer.finish()[:2]
 
-    def write_schema_file(self, record_kind: Kind) -> str:
-        """Return the path of a file without rows. Beside it, the files of an earlier release have all columns."""
-        HistoryWriter(self._schema_path, record_kind, STORED_COLUMNS[record_kind], required_texts=()).finish()
-        return str(self._schema_path)
-
     def close(self) -> None:
-        """Close the DuckDB connection and its files."""
+        """Close the DuckDB connection and the scratch file."""
         self.duck.close()
         self._scratch.close()
-        self._schema.close()

@@ -23,10 +23,9 @@ import duckdb
 from garrison.alerts.stored_text import REPLACEMENT_BASE
 from garrison.analysis.event import Arrival
 from garrison.analysis.native import CandidateFinder
-from garrison.core.agent_scope import AgentScope
 from garrison.core.errors import StoreError
 from garrison.history.audit_text import build_audit_texts_sql
-from garrison.history.columns import AGE_MS_SQL, PERIODS_JOIN, build_records_sql, format_periods
+from garrison.history.columns import AGE_MS_SQL, computed_columns_sql
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder, file_lock
 from garrison.history.parts import (
@@ -65,7 +64,7 @@ class HistoryReader:
     """Reads the alerts or events from `since` up to `until` (seconds since 1970) with SQL.
 
     `owner` selects the copy of another node's history. Unsealed records that lack one of the lowercase
-    `required_texts` may be skipped before they are parsed. Records outside a `scope` are left out.
+    `required_texts` may be skipped before they are parsed.
 
     `read_errors` names the files that could not be read. `damaged_lines` counts the unsealed records that could not be
     parsed.
@@ -80,7 +79,6 @@ class HistoryReader:
         owner: str = "",
         *,
         required_texts: Sequence[bytes] = (),
-        scope: AgentScope | None = None,
     ) -> None:
         self.folder = SegmentFolder(logs, kind, owner)
         self._since_ms, self._until_ms = (
@@ -88,7 +86,6 @@ class HistoryReader:
         )
         self.damaged_lines = 0
         self._required_texts = required_texts
-        self._scope = scope
 
     def __enter__(self) -> HistoryReader:
         with ExitStack() as stack:
@@ -107,7 +104,6 @@ class HistoryReader:
             )
             self.engine = HistoryDatabase(self.folder.logs)
             stack.callback(self.engine.close)
-            self._schema_path = self.engine.write_schema_file(self.folder.kind)
             self._stack = stack.pop_all()
         return self
 
@@ -232,17 +228,17 @@ class HistoryReader:
         self, part: HistoryPart, sql: str, values: Sequence[Any]
     ) -> duckdb.DuckDBPyConnection:
         table = PARQUET if part.segments else self.engine.scratch_table
-        records = build_records_sql(self.folder.kind, table, sql)
-        paths = escape_glob_paths(self.folder.path / segment.path for segment in part.segments)
-        source_values: list[Any] = [[*paths, self._schema_path]] if paths else []
+        records = f"SELECT *, {computed_columns_sql(self.folder.kind)} FROM {table}"
+        source_values: list[Any] = (
+            [escape_glob_paths(self.folder.path / segment.path for segment in part.segments)]
+            if part.segments
+            else []
+        )
         if not self.covers_whole_part(part):
             records += (
                 ' WHERE "@timestamp" BETWEEN make_timestamptz(?::BIGINT) AND make_timestamptz(?::BIGINT)'
             )
             source_values += [self._since_ms * 1000, self._until_ms * 1000 - 1]
-        if self._scope is not None:
-            records = f"FROM ({records}) {PERIODS_JOIN}"
-            source_values.append(format_periods(self._scope.ids, self._scope.periods))
         return self.engine.duck.execute(
             f"WITH records AS NOT MATERIALIZED ({records}) FROM ({sql})", [*source_values, *values]
         )

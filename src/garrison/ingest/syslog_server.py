@@ -25,12 +25,10 @@ from garrison.core.limits.budget import Budget
 from garrison.core.limits.rate import RateLimit
 from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import Stop, TaskSet, sleep_or_stop
-from garrison.core.text import cut_text
 from garrison.ingest.listener import open_listening_socket
 from garrison.ingest.peer_log_limit import PeerLogLimit
 from garrison.ingest.ports import IntakeReport
 from garrison.ingest.sender_budgets import SenderBudgets
-from garrison.ingest.syslog_senders import SenderEncodings
 from garrison.ingest.syslog_tls import TlsStream
 from garrison.ingest.tcp_peer import count_dropped_datagrams
 from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, parse_datagram
@@ -150,7 +148,6 @@ class SyslogServer:
         self._sink = sink
         self._clock = clock
         self._access = SyslogAccessList(config)
-        self._encodings = SenderEncodings(config)
         self._peer_log_limit = PeerLogLimit()
         self._task_set = TaskSet("syslog")
         self._peers: set[_SyslogConnection] = set()
@@ -270,7 +267,6 @@ class SyslogServer:
             f"it cannot open the syslog port {self._config.port}/{protocol}: set <protocol> in <remote>"
             for protocol in self._unopened
         ]
-        problems += self._encodings.problems(self._clock.monotonic())
         return IntakeReport(dropped, self._budgets.waits, tuple(problems))
 
     def _update_lost_datagram_count(self) -> None:
@@ -306,14 +302,6 @@ class SyslogServer:
         """Log a warning that a sender caused, unless the log rate limit suppresses it."""
         if self._peer_log_limit.should_log(address, text, self._clock.monotonic()):
             log.warning("%s", text)
-
-    def convert_lines(self, address: str, lines: Sequence[bytes]) -> Sequence[bytes]:
-        """Return a sender's lines in UTF-8, if it has an encoding. A line that becomes too long is cut."""
-        converted = self._encodings.convert(address, lines, self._clock.monotonic())
-        if converted is lines:
-            return lines
-        self.cut_messages += sum(len(line) > MAX_MESSAGE_BYTES for line in converted)
-        return [cut_text(line, MAX_MESSAGE_BYTES) for line in converted]
 
     def deliver_lines(self, sender: str, lines: Sequence[bytes]) -> None:
         """Pass a sender's syslog lines to the line sink.
@@ -390,7 +378,7 @@ class SyslogServer:
             if not self._is_ending and self._budgets.is_over_budget(sender, self._clock.monotonic()):
                 self._over_budget += len(lines)
             else:
-                self.deliver_lines(sender, self.convert_lines(address, lines))
+                self.deliver_lines(sender, lines)
                 self.charge_lines_to_rate_limit(sender, lines)
         return False
 
@@ -522,7 +510,7 @@ class _SyslogConnection(asyncio.Protocol):
             self._server.log_framing_once(self._address, self._framing)
         if lines:
             self._location = self._server.locate_sender(self._address, self._tls.names if self._tls else None)
-            self._server.deliver_lines(self._location, self._server.convert_lines(self._address, lines))
+            self._server.deliver_lines(self._location, lines)
 
     def connection_lost(self, exc: Exception | None) -> None:
         for timer in (self._silence, self._handshake):

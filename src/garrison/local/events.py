@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
 
 from garrison.core.batches import batched
 from garrison.core.clock import Clock
@@ -22,7 +21,6 @@ from garrison.pipeline.wal_replay import EventJournals
 from garrison.registry.model import Agent
 from garrison.wire.audit_event import AUDIT_NAME, AUDIT_QUEUE
 from garrison.wire.event_line import LOG, WireEvent, decode_event, encode_event, format_agent_location
-from garrison.wire.receipts import MAX_AGE_S
 
 MAX_EVENT_BYTES = 65_535
 """Maximum size of an event with its location. A longer one is cut, and the node's status says so."""
@@ -30,24 +28,9 @@ MAX_EVENT_BYTES = 65_535
 FAULT_SHOWN_S = 600.0
 """Time for which the node's status reports a refused or cut event. The log gets one line in this time."""
 
-MIN_RECORD_AGE_S = 0.001
-"""The age of a record from the future. The analysis knows a fetched record by its location and by having an age."""
-
 _AGENT_PREFIX = re.compile(rb"\[([0-9]{1,8})\] \([^)]*\) [^>]*->")
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
-
-
-class FetchedRecord(NamedTuple):
-    """A line with its event id, and with the Unix time that its provider gave it."""
-
-    id: bytes
-    text: bytes
-    at: float | None
-
-    def find_age_s(self, received_at: float) -> float:
-        """Return the time by which the record is late; 0 if it has no time."""
-        return 0.0 if self.at is None else min(max(received_at - self.at, MIN_RECORD_AGE_S), MAX_AGE_S)
 
 
 class LocalEvents:
@@ -81,20 +64,13 @@ class LocalEvents:
 
     async def submit_with_ids(self, location: str, texts: Sequence[tuple[bytes, bytes]]) -> None:
         """Pass on log lines of agent 000, each after its id. The analysis drops a line whose id it has just seen."""
-        await self.submit_records(location, [FetchedRecord(event_id, text, None) for event_id, text in texts])
-
-    async def submit_records(self, location: str, records: Sequence[FetchedRecord]) -> None:
-        """Pass on lines with ids. Rules count each at its own time, unless that lies in the future."""
-        for batch in batched(records, MAX_EVENTS):
+        for batch in batched(texts, MAX_EVENTS):
             await self.wait_for_room()
             events = self._decode_messages(
-                [encode_event(WireEvent(LOG, location.encode(), record.text)) for record in batch]
+                [encode_event(WireEvent(LOG, location.encode(), text)) for _, text in batch]
             )
             self._journals.submit_local_events(
-                [
-                    (*event[:4], record.id, record.find_age_s(event[3]))
-                    for event, record in zip(events, batch, strict=True)
-                ]
+                [(*event[:4], event_id, 0.0) for event, (event_id, _) in zip(events, batch, strict=True)]
             )
             await asyncio.sleep(0)
 

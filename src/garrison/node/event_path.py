@@ -29,7 +29,6 @@ from garrison.ingest.listener import raise_file_limit_and_get_max_connections
 from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.sender_budgets import make_node_rate_limit
 from garrison.ingest.server import AgentServer
-from garrison.ingest.syslog_senders import list_zone_ranges
 from garrison.ingest.syslog_server import SyslogServer
 from garrison.ingest.syslog_tls import describe_syslog_port
 from garrison.local.cloud.collector import CollectorDependencies
@@ -117,7 +116,6 @@ class EventPath:
             data.presence,
             is_restricted=data.is_restricted,
         )
-        self.analysis.profiles.roster.set_late_windows(self.collectors.list_late_windows())
         self._own_host_id = derive_node_host_id(context.node_name)
         self._delivery = AgentMessageSender(
             data.link, data.status_table, self.agents, self.local.host.send_order
@@ -140,7 +138,6 @@ class EventPath:
             data.link, data.dispatcher, self._send_agent_request, clock, is_restricted=data.is_restricted
         )
         self.hosts = self._make_host_states()
-        self.analysis.profiles.roster.set_zones(list_zone_ranges(config.remotes))
         self.syslog = [
             SyslogServer(
                 remote,

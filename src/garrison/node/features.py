@@ -13,11 +13,9 @@ from garrison.analysis.run import Analyzer
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import ClusterUnavailable, PeerError
 from garrison.core.rpc import Document, Request
-from garrison.core.version import NODE_PROTOCOL
 from garrison.filesync.large_files import LargeFiles
 from garrison.history.copies.backup import HistoryBackup
 from garrison.history.copies.service import CopyDependencies, HistoryCopies
-from garrison.history.customers import CustomerPeriods
 from garrison.history.keeper import HistoryKeeper
 from garrison.history.rehearsal.cluster_jobs import ClusterJobs
 from garrison.history.rehearsal.node_jobs import NodeJobs
@@ -132,7 +130,6 @@ class Features:
         )
         self.jobs = NodeJobs(self._build_job_process_request, home.job_spools, clock)
         self.logtest = self._make_logtest_server()
-        customers = CustomerPeriods(data.registry)
         cluster_jobs = ClusterJobs(
             self.jobs,
             data.dispatcher,
@@ -141,15 +138,11 @@ class Features:
             nodes=self._node_names,
             agents=data.registry.agents,
             restricted_agents=self._list_restricted_agents,
-            customers=customers,
-            older_nodes=lambda: [
-                node.name for node in data.presence.list_live_nodes() if node.protocol < NODE_PROTOCOL
-            ],
             uname=lambda agent_id: status.uname if (status := data.status_table.get(agent_id)) else None,
             coverage=self.history_copies.plan_coverage,
             is_live=lambda node: node == context.node_name or data.presence.is_live(node),
         )
-        data.dispatcher.add(self.jobs, cluster_jobs, customers, self.history_copies.source, self.alert_search)
+        data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies.source, self.alert_search)
         self.incidents = self._make_incidents()
         self.incident_records = IncidentRecordStore(home.logs, context.host_name, clock, self.outputs)
         self.incidents.add_listener(self.incident_records.add_change, self.outputs.sends_incidents)

@@ -5,12 +5,29 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from garrison.core.ecs import CATEGORY_GROUPS
 from garrison.history.search.values import get_field_texts
 from garrison.outputs.alert import OutgoingAlert
 
 _WINDOWS = "data.win.eventdata."
 _ARGUMENT = re.compile(r'a\d+="(.*?)"(?= a\d+="|\Z)', re.DOTALL)
+_CATEGORIES = {
+    "authentication": "authentication_success authentication_failed authentication_failures invalid_login login",
+    "iam": "account_changed account_locked adduser deluser addgroup delgroup group_changed",
+    "intrusion_detection": "attack attacks ids recon sigma rootcheck",
+    "malware": "malware virus rootkit",
+    "vulnerability": "vulnerability-detector",
+    "file": "syscheck_file",
+    "registry": "syscheck_registry",
+    "configuration": "sca config_changed protection_off",
+    "package": "packages dpkg yum",
+    "network": "firewall firewall_drop device_drop ids dns vpn",
+    "web": "web accesslog",
+    "email": "mail postfix dovecot spam",
+    "database": "databases mysql_log postgresql_log",
+    "driver": "kernel_module",
+}
+"""Maps each ECS category to the rule groups of the starter and Wazuh rulesets that belong to it."""
+_CATEGORY_GROUPS = {category: frozenset(groups.split()) for category, groups in _CATEGORIES.items()}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,10 +64,19 @@ def get_first_nonempty_field(alert: OutgoingAlert, *paths: str) -> str:
 
 def extract_process(alert: OutgoingAlert) -> AlertProcess:
     """Return the process that the alert is about."""
+    windows = (_WINDOWS + name for name in ("image", "newProcessName", "sourceImage", "processName"))
     return AlertProcess(
-        executable=get_first_nonempty_field(alert, "process.executable"),
-        command_line=get_first_nonempty_field(alert, "process.command_line") or _extract_audit_command(alert),
-        pid=_extract_pid(alert, "process.pid"),
+        executable=get_first_nonempty_field(alert, *windows, "data.audit.exe", "syscheck.audit.process.name"),
+        command_line=get_first_nonempty_field(alert, f"{_WINDOWS}commandLine")
+        or _extract_audit_command(alert)
+        or alert.field_text("data.command"),
+        pid=_extract_pid(
+            alert,
+            f"{_WINDOWS}newProcessId",
+            f"{_WINDOWS}processId",
+            "data.audit.pid",
+            "syscheck.audit.process.id",
+        ),
     )
 
 
@@ -58,14 +84,21 @@ def extract_parent_process(alert: OutgoingAlert) -> AlertProcess:
     """Return the parent of the process that the alert is about. Windows event 4688 calls the parent's pid `processId`."""
     creator = (f"{_WINDOWS}processId",) if alert.field_text(f"{_WINDOWS}newProcessId") else ()
     return AlertProcess(
-        executable=get_first_nonempty_field(alert, "process.parent.executable"),
-        command_line=get_first_nonempty_field(alert, "process.parent.command_line"),
-        pid=_extract_pid(alert, "process.parent.pid", *creator),
+        executable=get_first_nonempty_field(
+            alert,
+            f"{_WINDOWS}parentImage",
+            f"{_WINDOWS}parentProcessName",
+            "syscheck.audit.process.parent_name",
+        ),
+        command_line=get_first_nonempty_field(alert, f"{_WINDOWS}parentCommandLine"),
+        pid=_extract_pid(
+            alert, f"{_WINDOWS}parentProcessId", *creator, "data.audit.ppid", "syscheck.audit.process.ppid"
+        ),
     )
 
 
 def _extract_audit_command(alert: OutgoingAlert) -> str:
-    """Return the command line of an auditd alert that has no normalized fields.
+    """Return the command line of an auditd alert.
 
     The decoder in Garrison's starter ruleset puts all arguments in one field. Wazuh's decoder uses one field per
     argument.
@@ -93,11 +126,10 @@ def extract_cves(alert: OutgoingAlert) -> list[str]:
 def ecs_categories(alert: OutgoingAlert) -> list[str]:
     """Return the alert's values for the Elastic Common Schema field `event.category`.
 
-    The event's own category comes first, and then those of the rule. Return `["host"]` if no other category applies.
+    Return `["host"]` if no other category applies.
     """
     groups = set(get_field_texts(alert.fields, "rule.groups"))
-    categories = get_field_texts(alert.fields, "event.category")
-    categories += [category for category, meant in CATEGORY_GROUPS.items() if groups & meant]
+    categories = [category for category, meant in _CATEGORY_GROUPS.items() if groups & meant]
     if extract_process(alert).is_known:
         categories.append("process")
-    return list(dict.fromkeys(categories)) or ["host"]
+    return categories or ["host"]

@@ -16,9 +16,9 @@ import orjson
 
 from garrison.alerts.attack import load_attack_table
 from garrison.config.sections.checks import is_ip_address
+from garrison.config.sections.reading import parse_whole_number
 from garrison.core import version
 from garrison.core.addresses import parse_ip_address
-from garrison.core.ecs import FIELDS
 from garrison.core.times import parse_iso_time
 from garrison.history.search.values import get_field_texts, list_indicator_hits
 from garrison.outputs.alert import OutgoingAlert
@@ -37,10 +37,13 @@ _ECS_TEXTS = {
     "rule.name": "rule.description",
     "agent.id": "agent.id",
     "agent.name": "agent.name",
+    "host.name": "agent.name",
     "observer.name": "manager.name",
     "event.original": "full_log",
+    "event.action": "data.action",
     "source.address": "source.ip",
     "destination.address": "destination.ip",
+    "url.original": "data.url",
     "vulnerability.severity": "data.vulnerability.severity",
     "package.name": "data.vulnerability.package.name",
     "package.version": "data.vulnerability.package.version",
@@ -103,24 +106,19 @@ def to_ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
             "event.kind": "alert",
             "event.id": alert.id,
             "event.severity": alert.level,
+            "event.category": ecs_categories(alert),
+            "event.outcome": _derive_ecs_event_outcome(alert),
             "observer.product": "Garrison",
             "process": _to_ecs_process(process),
+            "process.name": process.name or alert.field_text("predecoder.program_name"),
             "process.parent": _to_ecs_process(extract_parent_process(alert)),
+            "user.name": get_first_nonempty_field(alert, "user.name", "source.user.name"),
+            "file.path": get_first_nonempty_field(alert, "file.path"),
             "vulnerability.id": cves[0] if len(cves) == 1 else cves,
             "vulnerability.enumeration": "CVE" if cves else "",
             "source": _to_endpoint(alert, "src", _ECS_PLACE),
             "destination": _to_endpoint(alert, "dst", _ECS_PLACE),
-            **{
-                name: get_first_nonempty_field(alert, name)
-                for name, field in FIELDS.items()
-                if field.type in ("text", "time")
-            },
-            **{name: _read_number(alert, name) for name in ("source.bytes", "destination.bytes")},
-            "related.hash": get_field_texts(alert.fields, "related.hash"),
-            "event.category": ecs_categories(alert),
-            "event.outcome": _derive_ecs_event_outcome(alert),
-            "host.name": get_first_nonempty_field(alert, "host.name", "agent.name"),
-            "user.name": get_first_nonempty_field(alert, "user.name", "source.user.name"),
+            "source.user.name": get_first_nonempty_field(alert, "source.user.name"),
             **{name: alert.field_text(path) for name, path in _ECS_TEXTS.items()},
             **{name: get_field_texts(alert.fields, path) for name, path in _ECS_LISTS.items()},
             "threat.enrichments": list(map(_to_ecs_enrichment, list_indicator_hits(alert.fields))),
@@ -141,8 +139,7 @@ def to_ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
             "actor.user.name": get_first_nonempty_field(alert, "source.user.name"),
             "process": _to_ocsf_process(extract_process(alert), alert.id, extract_parent_process(alert)),
             "file": _to_ocsf_file(get_first_nonempty_field(alert, "file.path")),
-            "url.url_string": alert.field_text("url.original"),
-            "query.hostname": alert.field_text("dns.question.name"),
+            "url.url_string": alert.field_text("data.url"),
         }
     )
     return _nest_dotted_keys(
@@ -247,16 +244,8 @@ def _to_ocsf_attacks(technique_ids: Sequence[str]) -> list[dict[str, Any]]:
     ]
 
 
-def _read_number(alert: OutgoingAlert, field: str) -> int | None:
-    text = alert.field_text(field)
-    return int(text) if re.fullmatch("[0-9]{1,16}", text) else None
-
-
 def _derive_ecs_event_outcome(alert: OutgoingAlert) -> str:
-    """The rule of a spray that found a password says "success", whichever login has completed it."""
     groups = get_field_texts(alert.fields, "rule.groups")
-    if "password_found" not in groups and (outcome := alert.field_text("event.outcome")):
-        return outcome
     if "authentication_success" in groups:
         return "success"
     return (
@@ -339,8 +328,8 @@ def _extract_ip_and_port(alert: OutgoingAlert, src_or_dst: str) -> dict[str, Any
 
     Invalid values are omitted, because receivers reject an event whose field has the wrong type.
     """
-    end = "source" if src_or_dst == "src" else "destination"
-    address, port = alert.field_text(f"{end}.ip"), _read_number(alert, f"{end}.port")
+    address = alert.field_text("source.ip" if src_or_dst == "src" else "destination.ip")
+    port = parse_whole_number(alert.field_text(f"data.{src_or_dst}port"))
     if not address or "%" in address or not is_ip_address(address):
         return {}
     return {"ip": address} if port is None or port > 65535 else {"ip": address, "port": port}

@@ -386,8 +386,6 @@ class LogTestSessions:
             data["rules_debug"] = format_debug_lines(trace)
         if request.wants_explanation:
             data["explain"] = explain_as_lines(verdict, trace)
-        if request.wants_explanation or request.wants_trace:
-            data["normalized"] = verdict.format_ecs()
         if request.wants_trace:
             data["trace"] = explain_as_dict(verdict, trace)
         for layer, further in verdict.map_further().items():

@@ -165,12 +165,9 @@ class EventJournals:
 
     def append_local_events(self, events: Sequence[Event]) -> bool:
         """Write events of one moment to the journal, each with its queue and location. Return True on success."""
-        records = [  # a record's source is the id of its event, with the age of a late one
-            (
-                event_id.decode() + (f"+{age_s}" if age_s else ""),
-                [encode_internal_event(*event[:3]) for event in group],
-            )
-            for (event_id, age_s), group in groupby(events, lambda event: event[4:])
+        records = [  # a record's source is the id of its event
+            (event_id.decode(), [encode_internal_event(*event[:3]) for event in group])
+            for event_id, group in groupby(events, lambda event: event[4])
         ]
         return self._local.append(records, events[0][3], is_sealed=False)
 
@@ -259,11 +256,8 @@ class EventJournals:
         """Yield the events of a record. Without `queue`, each plain message names its queue and location."""
         self._message_count += len(record.messages)
         if not queue:
-            event_id, _, age_s = record.source.encode().partition(b"+")
-            yield from (
-                (*decode_event(message), record.at, event_id, float(age_s or 0))
-                for message in record.messages
-            )
+            event_id = record.source.encode()
+            yield from ((*decode_event(message), record.at, event_id, 0.0) for message in record.messages)
             return
         if not record.is_sealed:
             queue = choose_syslog_queue(record.source) if queue == "2" else queue

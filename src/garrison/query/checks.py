@@ -201,15 +201,15 @@ def _parse_date_comparison(
     return op, seconds
 
 
-_RECORD_KINDS = {"rule.level": FieldKind.NUMBER, "timestamp": FieldKind.DATE, "event.start": FieldKind.DATE}
+_RECORD_KINDS = {"rule.level": FieldKind.NUMBER, "timestamp": FieldKind.DATE}
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
 def compile_alert_query_clause(clause: Clause) -> Check:
     """Compile a clause of a query about alerts or events into a `Check`. Raises `QueryError`."""
     is_equality = clause.op in ("=", "!=") and clause.value != "null"
-    if is_equality and _RECORD_KINDS.get(clause.field) is FieldKind.DATE and _DAY.fullmatch(clause.value):
-        raise DateError(f"a day is no moment; write {clause.field}>={clause.value} AND {clause.field}<THE_NEXT_DAY")
+    if is_equality and clause.field == "timestamp" and _DAY.fullmatch(clause.value):
+        raise DateError(f"a day is no moment; write timestamp>={clause.value} AND timestamp<THE_NEXT_DAY")
     check = compile_clause(clause, _RECORD_KINDS.get(clause.field, FieldKind.ANY), SEARCH, None)
     if check.op == "=" and clause.field == "related.user":  # with any domain, like the filter `user`
         names = [re.sub(r"[\\*?]", r"\\\g<0>", name) for name in check.wanted]

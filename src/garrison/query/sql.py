@@ -49,7 +49,11 @@ class SqlField:
     """
     is_joined: bool = False
     """If True, `!=` matches when any one element differs, as in the joined tables of Wazuh 4.x."""
+    shortcut: Callable[[Check], Statement | None] | None = None
+    """Returns a cheap SQL pre-filter for a compiled clause, or None if there is none.
 
+    The pre-filter never excludes a matching row.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,7 +116,10 @@ def _build_clause_sql(compiled_clause: Check, field: SqlField, dialect: SqlDiale
         if field.is_joined:
             return for_any_element(join_statements([exists, _negate_condition(passes)], " AND "))
         return join_statements([for_any_element(exists), _negate_condition(for_any_element(passes))], " AND ")
-    return for_any_element(passes)
+    shortcut = field.shortcut and field.shortcut(compiled_clause)
+    return (
+        join_statements([shortcut, for_any_element(passes)], " AND ") if shortcut else for_any_element(passes)
+    )
 
 
 def _build_comparison_sql(

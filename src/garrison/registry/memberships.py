@@ -15,9 +15,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from garrison.core.agent_scope import END_MS, AgentPeriod, Milliseconds
-from garrison.core.errors import Refused
-from garrison.core.log import printable
+from garrison.core.agent_scope import END_MS, Milliseconds
 from garrison.core.rpc import decode
 from garrison.registry.group_settings import GroupSettings, SettingsByGroup, find_customer
 from garrison.registry.model import Agent
@@ -107,29 +105,6 @@ def list_tenures(memberships: Past, settings: SettingsByGroup) -> Tenures:
 def find_tenure(tenures: Tenures, at: float) -> Tenure:
     """Return the tenure at a Unix time."""
     return next((item for item in tenures if round(at * 1000) < item.until_ms), Tenure(END_MS, ""))
-
-
-def require_customer(name: str, settings: SettingsByGroup) -> None:
-    """Raise `Refused` unless a customer has this name, so that a typing error gives no empty result."""
-    if not find_customer(settings, [name]):
-        raise Refused(f"no customer has the name {printable(name)}", 1307)
-
-
-def list_customer_periods(
-    customer: str, agents: Iterable[Agent], pasts: Mapping[str, Past], settings: SettingsByGroup
-) -> list[AgentPeriod]:
-    """Return the times in which each agent or source has belonged to the customer."""
-    records = {agent.id: agent for agent in agents if customer in agent.groups or agent.id in pasts}
-    periods = []
-    for agent_id in {*records, *pasts}:
-        since_ms = 0
-        for tenure in list_tenures(
-            list_memberships(records.get(agent_id), pasts.get(agent_id, ())), settings
-        ):
-            if tenure.customer == customer:
-                periods.append(AgentPeriod(agent_id, since_ms, tenure.until_ms))
-            since_ms = tenure.until_ms
-    return periods
 
 
 def end_present_membership(agent: Agent, past: Past, now: float) -> Past:

@@ -30,7 +30,7 @@ from garrison.analysis.sigma.model import (
     DetectionLogic,
 )
 from garrison.analysis.sigma.notes import RuleNotes
-from garrison.analysis.sigma.sources import DECODER_SOURCE, list_json_formats, map_source_fields
+from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, get_source_fields
 from garrison.analysis.source import SourceFile
 from garrison.core.decoding import decode_json
 from garrison.core.log import printable
@@ -130,30 +130,17 @@ class _RuleLoader(_SafeLoader):  # type: ignore[misc]
         is_rewritten = tag.endswith((":int", ":float", ":bool")) and not _CANONICAL.fullmatch(value)
         return "tag:yaml.org,2002:str" if is_rewritten else tag
 
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        """Keep a long whole number as a string unless its size is compared, because pySigma would round it."""
-        for key, value in node.value:
-            is_compared = isinstance(key.value, str) and re.search(r"(?:^|\|)[lg]te?\b", key.value)
-            for item in value.value if isinstance(value, yaml.SequenceNode) else [value]:
-                if not is_compared and item.tag.endswith(":int") and abs(int(item.value)) > 1 << 53:
-                    item.tag = "tag:yaml.org,2002:str"
-        mapping: dict[Any, Any] = super().construct_mapping(node, deep)
-        return mapping
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceOptions:
     """The operator's options for a Sigma conversion.
 
     `decoder` makes all rules apply to the events of that decoder. `names` maps Sigma field names to the names to use
-    instead. `sources` is the result of `map_source_fields`.
+    instead.
     """
 
     decoder: str | None = None
     names: Mapping[str, str] = field(default_factory=dict)
-    sources: Mapping[str, list[bytes] | None] = field(
-        default_factory=lambda: map_source_fields(list_json_formats())
-    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -270,13 +257,13 @@ def _convert_detection(rule: SigmaRule, filters: list[SigmaFilter], options: Sou
     source = "/".join(filter(None, source_parts)).lower()
     if options.decoder is not None:
         source = DECODER_SOURCE + options.decoder
-    elif source not in options.sources:
+    elif source not in SOURCES:
         raise NotExpressible(f"the log source {source} is unknown: name its decoder with --decoder")
     for sigma_filter in filters:
         sigma_filter.apply_on_rule(rule)
     formula = translate_rule(rule, options.names)
     check_formula(formula)
-    provided = options.sources.get(source)
+    provided = get_source_fields(source)
     if provided is not None and (missing := find_missing_fields(formula, provided)):
         raise NotExpressible(f"logs of the source {source} have no field {', '.join(sorted(missing))}")
     return DetectionLogic(source, formula)

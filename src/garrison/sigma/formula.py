@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Container, Iterable, Mapping
-from decimal import Decimal
 from typing import Any, Literal
 
 from sigma.rule import SigmaRule
@@ -125,9 +124,7 @@ def _translate_value(field: str, value: Any, field_renames: Mapping[str, str]) -
         case types.SigmaTimestampPart() | types.SigmaCompareExpression(number=types.SigmaTimestampPart()):
             raise NotExpressible("the rule compares a part of a timestamp")
         case types.SigmaNumber():
-            return _make_disjunction(
-                _translate_wildcard_string(field, [text]) for text in _list_spellings(value.number)
-            )
+            return _translate_wildcard_string(field, [str(value.number)])
         case types.SigmaRegularExpression():
             _refuse_placeholders(value.regexp.s)
             flags = "".join(sorted(_FLAGS[flag.name] for flag in value.flags))
@@ -144,15 +141,6 @@ def _translate_value(field: str, value: Any, field_renames: Mapping[str, str]) -
             other = field_renames.get(value.field, value.field)
             return model.ReferenceTest(field, other, _RELATIONS[value.ends_with, value.starts_with])
     raise NotExpressible(f"a value of the type {type(value).__name__} is not supported")
-
-
-def _list_spellings(number: float) -> list[str]:
-    """Return a number in decimal form, and also as the JSON decoder writes it unless that rounds it."""
-    plain, decoded = f"{Decimal(str(number)):f}", f"{number:.6f}"
-    has_fraction = isinstance(number, float) or not -(1 << 31) <= number < 1 << 31
-    return (
-        [plain, decoded] if has_fraction and abs(number) < 1 << 53 and float(decoded) == number else [plain]
-    )
 
 
 def _translate_wildcard_string(field: str, parts: list[Any], *, is_case_sensitive: bool = False) -> Formula:

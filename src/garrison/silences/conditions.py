@@ -4,7 +4,7 @@
     data.url^=/health                    <url type="pcre2">^/health</url>
     data.win.eventdata.image*=backup     <field name="win.eventdata.image" type="pcre2">backup</field>
 
-Fields below `data` and `syscheck` have the names that alerts show. Normalized fields have those of searches.
+Fields below `data` and `syscheck` have the names that alerts show.
 """
 
 from __future__ import annotations
@@ -13,15 +13,14 @@ import ipaddress
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.program import COUNT_FIELD
-from garrison.analysis.rules.conditions import AGENT_FIELD, ECS_PREFIX, dynamic_field
+from garrison.analysis.rules.conditions import AGENT_FIELD, dynamic_field
 from garrison.analysis.rules.options import END_FIELD, MAX_FIRST_BYTES, RESERVED_FIELDS
 from garrison.analysis.syntax import RuleElementNode
-from garrison.core.ecs import FIELDS, NORMALIZED
 from garrison.core.log import printable
 
 MAX_VALUE_CHARS = 1000
@@ -51,7 +50,6 @@ _FILE_FIELDS = {
     "syscheck.audit.process.name": "process_name",
 }
 """Maps the fields of a file integrity alert to the names that rules use."""
-_OFFERED_ECS_FIELDS = ("source.ip", "destination.ip", "user.name")
 _ADDRESS_ELEMENTS = ("srcip", "dstip")
 _UNTESTABLE = RESERVED_FIELDS | {COUNT_FIELD, END_FIELD}
 """The names that `<field>` cannot test. An alert gets its throttle count only after its rule has matched."""
@@ -91,10 +89,6 @@ def render_condition(condition: Condition) -> str:
         raise ValueError(f"{field}: the value must have 1 to {MAX_VALUE_CHARS} characters")
     if element in _ADDRESS_ELEMENTS:
         return f"<{element}>{_require_network(condition)}</{element}>"
-    if field in FIELDS and FIELDS[field].type == "address" and condition.operator == EQUALS:
-        condition = replace(condition, value=_require_network(condition))
-        if "/" in condition.value:
-            raise ValueError(f"{field}: write one address, or its beginning as in {field}^=10.1.")
     start = "" if condition.operator == CONTAINS else _LOCATION_START if field == "location" else "^"
     end = r"\z" if condition.operator == EQUALS else ""
     pattern = start + _escape_pattern(condition.value, is_windows=name.lower().startswith("win.")) + end
@@ -113,8 +107,6 @@ def has_own_element(field: str) -> bool:
 def _require_dynamic_name(field: str) -> str:
     if field in _FILE_FIELDS:
         return _FILE_FIELDS[field]
-    if field in FIELDS:
-        return ECS_PREFIX.decode() + field
     if (
         _FIELD_NAME.fullmatch(f"data.{field}")
         and field.startswith("agent.")
@@ -175,8 +167,6 @@ def read_condition(element: RuleElementNode) -> Condition:
         field = "syscheck.path" if dynamic == "file" else f"data.{dynamic.removeprefix('@log.')}"
         if dynamic_field(dynamic.encode()).kind == "agent":
             field = dynamic.removeprefix("@")
-        elif dynamic_field(dynamic.encode()).kind == "ecs":
-            field = dynamic[len(ECS_PREFIX) :]
     else:
         field = next((field for field, own in _ELEMENTS.items() if own == name), f"<{name}>")
     if (element.get_attribute("negate") or b"").lower() == b"yes":
@@ -211,9 +201,6 @@ def list_offered_conditions(alert: Mapping[str, Any]) -> list[Condition]:
         "location": values.get("location"),
         **{name: text for name, text in values.items() if name.startswith(("data.", "syscheck."))},
     }
-    # A rule on normalized fields slows each event, so they are offered only for values that the others lack.
-    missing = {name: values.get(f"{NORMALIZED}.{name}") for name in _OFFERED_ECS_FIELDS}
-    texts = {name: text for name, text in missing.items() if text not in texts.values()} | texts
     offered = []
     for field, text in texts.items():
         # A form cannot carry line breaks and bytes that are not UTF-8.

@@ -57,8 +57,8 @@ def test_a_destination_has_its_own_member_and_a_private_or_unknown_address_has_n
     lab = Site(intel, site(own))
     (alert,) = lab.alert(*firewall("10.0.0.5", HOME))
     assert (alert["DestinationGeoLocation"], "GeoLocation" in alert) == (COUNTRY | CITY, False)
-    assert [list(alert)[-2:] for alert in lab.alert(login("233.1.1.1")) + lab.alert(login("9.9.9.9"))] == [
-        ["location", "normalized"]
+    assert [list(alert)[-1] for alert in lab.alert(login("233.1.1.1")) + lab.alert(login("9.9.9.9"))] == [
+        "location"
     ] * 2
 
 
@@ -175,30 +175,3 @@ async def test_a_login_that_waits_for_the_master_gets_each_alert_once(tmp_path: 
     further = [[own.rule.id for own in verdict.further] for _, verdict in worker.session.finished]
     assert further == [[FIRST], [208001, FIRST]]
     assert [(verdict.rule.id, verdict.layer) for verdict in master.session.added] == [(TRAVEL, "intel")]
-
-
-def cloud_login(product: str, address: str, time: str) -> str:
-    office = {"Workload": "AzureActiveDirectory", "Operation": "UserLoggedIn", "UserId": "ana"}
-    graph = {"relationship": "signIns", "userPrincipalName": "ana", "status": {"errorCode": 0}}
-    okta = {
-        "eventType": "user.session.start",
-        "actor": {"alternateId": "ana"},
-        "outcome": {"result": "SUCCESS"},
-    }
-    record = {
-        "office365": {**office, "ClientIP": address, "CreationTime": time},
-        "ms-graph": {**graph, "ipAddress": address, "createdDateTime": f"{time}Z"},
-        "okta": {**okta, "client": {"ipAddress": address}, "published": f"{time}.000Z"},
-    }[product]
-    return json.dumps({"integration": product, product: record})
-
-
-@pytest.mark.parametrize("product", ["office365", "ms-graph", "okta"])
-@pytest.mark.parametrize(("hours", "delay_hours", "expected"), [(23, 0, False), (1, 0, True), (1, 19, True)])
-def test_a_journey_lies_between_the_own_times_of_cloud_logins(
-    intel: Intel, product: str, hours: int, delay_hours: int, expected: bool
-) -> None:
-    lab = Site(intel)
-    lab.weigh(cloud_login(product, HOME, "2026-11-24T00:00:00"))
-    lab.at += delay_hours * 3_600
-    assert (TRAVEL in lab.weigh(cloud_login(product, FAR, f"2026-11-24T{hours:02}:00:00"))) == expected

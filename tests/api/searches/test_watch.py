@@ -202,14 +202,3 @@ async def test_a_damaged_file_is_reported_and_its_search_catches_up_after_the_re
         file.write_bytes(content)
         await lab.check()
         assert node.alerts.asked[-1][1].filter.until == until + 60
-
-
-@played
-async def test_the_alert_of_a_search_for_one_customer_counts_no_other(tmp_path: Path) -> None:
-    async with api_node(tmp_path) as node:
-        lab = Lab(node)
-        lab.matches["003"] = 9
-        await lab.watch(node.token, query="kind=events&customer=south")
-        assert [host for host, _ in await lab.check()] == ["[003]"]
-        node.agents.settings = {}
-        assert "no customer has the name south" in (await lab.check(400))[0][1]["problem"]

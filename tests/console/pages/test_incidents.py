@@ -6,7 +6,6 @@ import json
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from html import unescape
 from pathlib import Path
 from typing import Any
 from unittest.mock import ANY
@@ -236,6 +235,4 @@ async def test_the_filter_of_a_customer_narrows_a_pinned_search(tmp_path: Path) 
         search = {"id": "a", "name": "Loud", "query": "q=a%3D1%2Cb%3D2", "is_own": True, "is_pinned": True}
         api.answers["GET /x/v1/searches"] = listed(search)
         address = re.findall(r'hx-get="/alerts/pin\?([^"]*)"', await lab.get("/incidents?customer=north"))
-        assert [(query["q"], query["customer"]) for query in map(parse_qs, map(unescape, address))] == [
-            (["a=1,b=2"], ["north"])
-        ]
+        assert [parse_qs(query)["q"] for query in address] == [["(a=1,b=2);agent.customer=north"]]

@@ -19,7 +19,6 @@ from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import Refused
 from garrison.core.tasks import Stop
-from garrison.history.customers import CustomerPeriods
 from garrison.history.rehearsal import cluster_jobs, node_jobs
 from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.orders import (
@@ -43,7 +42,6 @@ from garrison.history.rehearsal.rpc import (
     split_job_input_into_chunks,
 )
 from garrison.history.search.coverage import Coverage, Gap
-from garrison.registry.agent_table import AgentTable
 from garrison.registry.model import Agent
 from tests.history.rehearsal.past import (
     LOCAL,
@@ -88,7 +86,6 @@ def on_nodes(
                         nodes=partial(list, names),
                         agents=lambda: [AGENT],
                         restricted_agents=lambda node: None,
-                        customers=CustomerPeriods(AgentTable(lambda: None)),
                         uname=lambda agent_id: None,
                         coverage=coverage,
                     ),

@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from garrison.core.agent_scope import AgentPeriod
-from garrison.history.columns import build_records_sql
+from garrison.history.columns import computed_columns_sql
 from garrison.history.database import HistoryDatabase
 from garrison.history.seal_store import write_records
 from garrison.history.search.lines import parse_alert_line
@@ -173,7 +173,7 @@ def found_by_engine(engine: HistoryDatabase, lines: list[bytes], filter: AlertFi
     """Return the ids of the alerts that the statement finds. No shortcut of a search may exclude one of them."""
     engine.load_scratch_table("alerts", b"".join(line.rstrip() + b"\n" for line in lines))
     text, values = build_export_statement(filter)
-    records = build_records_sql("alerts", engine.scratch_table, text)
+    records = f"SELECT *, {computed_columns_sql('alerts')} FROM {engine.scratch_table}"
     found = [
         line.encode()
         for (line,) in engine.duck.execute(f"WITH records AS ({records}) {text}", values).fetchall()
@@ -291,7 +291,6 @@ RECORDS = [
         ({"address": "2001:db8::9"}, "1"),
         ({"address": "2001:db8:0:0:0:0:0:90"}, "3"),
         ({"address": "10.1.2.3"}, "02"),
-        ({"address": "::ffff:10.1.2.3"}, "02"),
     ],
     ids=str,
 )

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from garrison.core.decoding import decode_json
-from garrison.core.ecs import FIELDS
+from garrison.history.columns import COALESCED_COLUMNS
 from garrison.incidents.grouping.signals import Signal, collect_signals
 from tests.incidents.lab import START, alert_line
 
@@ -22,7 +22,7 @@ def read_signal(line: bytes) -> Signal:
     [
         (column, path)
         for column in ("source.ip", "user.name", "source.user.name")
-        for path in FIELDS[column].usual_members
+        for path in COALESCED_COLUMNS[column]
     ],
 )
 def test_a_signal_reads_each_field_that_the_search_reads(column: str, path: str) -> None:

@@ -15,7 +15,6 @@ from garrison.core.tasks import Stop, TaskSet
 from garrison.local.cloud import api_client, position
 from garrison.local.cloud.collector import BATCH_RECORDS, MIN_REFUSED_S, Cursor
 from garrison.local.cloud.service import CloudCollectors
-from garrison.local.events import FetchedRecord
 from tests.local.cloud.lab import SECRET, CloudLab, Provider, provider
 from tests.local.lab import parse_sections
 from tests.support.played import played
@@ -109,17 +108,14 @@ async def test_position_stays_until_events_are_written_and_repeats_have_the_same
 
 
 @played
-async def test_replay_of_the_write_ahead_log_keeps_the_ids_and_the_ages(tmp_path: Path) -> None:
+async def test_replay_of_the_write_ahead_log_keeps_the_ids(tmp_path: Path) -> None:
     killed, stop, tasks = CloudLab(tmp_path), Stop(), TaskSet("test")
     killed.is_writing = False
-    await killed.events.submit_records(
-        "github", [FetchedRecord(b"000-a", b"{}", None), FetchedRecord(b"000-b", b"{}", 1e9)]
-    )
+    await killed.events.submit_with_ids("github", [(b"000-a", b"{}"), (b"000-b", b"{}")])
     lab = CloudLab(tmp_path)
     replayed = lab.journals.schedule_replay()
     tasks.start(lab.journals.run(stop), name="replay")
     assert await replayed == 2 and lab.ids == [b"000-a", b"000-b"]
-    assert lab.arrivals == killed.arrivals and lab.arrivals[1][5] > 0
     await tasks.cancel_all()
 
 

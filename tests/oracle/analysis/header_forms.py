@@ -124,7 +124,7 @@ _DEVICE = re.compile(
     # a UniFi name may contain blanks
     + rb"(?:(?: [\w-]++){1,3}(?= CEF:0\|Ubiquiti))?):? ++)?(?:: )?"
     # CEF, LEEF, Cisco, FortiGate, Check Point, PAN-OS, MikroTik
-    + rb"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|%%\d\d[A-Z]|(?:date|logver|timestamp|eventtime)=\d|devname="
+    + rb"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|(?:date|logver|timestamp|eventtime)=\d|devname="
     + rb"|time=\d++[|:]|\d*+,\d{4}/\d\d/|[a-z0-9]++,(?:info|warning|error)[, ])"
 )
 

@@ -1,6 +1,6 @@
 """Reads the times that logs give themselves, to tell a burst from old lines that arrived together. Pure.
 
-They never decide whether a rule fires, because an attacker may write them.
+Only a rule that fires asks for them. They never decide whether it fires, because an attacker may write them.
 Times with a zone are compared across hosts. Times without one are compared only with those of the same sender, host
 and format. A log without a readable time is left out. Source: docs/decisions/054-late-events.md.
 """
@@ -9,14 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from contextlib import suppress
 from datetime import UTC, datetime
-
-from garrison.analysis.decoders.products import FieldTest, Product
-from garrison.analysis.program import Program
-from garrison.core.ecs import USUAL_TIME_MEMBERS
-from tests.oracle.analysis.conditions import read_field
-from tests.oracle.analysis.fields import Event
 
 TOLERANCE_S = 2
 """Logs and windows round their times to seconds, so a span may exceed a time frame by this much."""
@@ -44,6 +37,8 @@ _FORMATS = [
         _START + _ISO + _HOST,
         # the access log of a web server
         rb"\S++ \S++ \S++ \[(?P<day>\d\d)/" + _MONTH + rb"/(?P<year>\d{4}):" + _CLOCK + rb" " + _ZONE,
+        # a Windows event, or other JSON
+        rb'\{.*?"(?:systemTime|@?timestamp|eventTime|time)": ?"' + _ISO,
     )
 ]
 _AUDIT = re.compile(rb"(?:node=\S++ )?type=\w++ msg=audit\((\d{1,10})\.")
@@ -52,68 +47,13 @@ _Clock = tuple[bytes, bytes, int]
 """Sender, host and format of times that can be compared."""
 _UNIVERSAL: _Clock = (b"", b"", -1)
 
-OwnTime = tuple[_Clock, int] | None
 
-_MEMBER = re.compile(rb'"(?:%b)":\s*"([^"]*)"' % "|".join(USUAL_TIME_MEMBERS).encode())
-
-
-def find_own_time(program: Program, event: Event) -> OwnTime:
-    """Return the time from the product's mapping, from a usual member of JSON, or from the header."""
-    product = _find_product(program, event)
-    texts = [
-        read_field(event, field) or b""
-        for mapping in (product.mappings if product else ())
-        if mapping.target == "event.start" and _passes_all(mapping.tests, event)
-        for field in mapping.sources
-    ]
-    if event.full_log.startswith(b"{"):
-        texts += _MEMBER.findall(event.full_log, 0, MAX_SEARCHED_BYTES)
-    times = (_parse_value(text, event) for text in texts)
-    time = next((time for time in times if time and 0 <= time[1] < 1e10), None)
-    time = time or _read_time(event.sender_id(), event.full_log, event.at)
-    if time and time[0] != _UNIVERSAL and product and product.utc_offset_s is not None:
-        return _UNIVERSAL, time[1] - product.utc_offset_s
-    return time
-
-
-def _find_product(program: Program, event: Event) -> Product | None:
-    for name in (event.decoder.name, event.decoder.parent) if event.decoder else ():
-        for product in (*program.site_products, *program.starter_products):
-            if any(decoder == name and _passes_all(tests, event) for decoder, tests in product.selectors):
-                return product
-    return None
-
-
-def _passes_all(tests: Iterable[FieldTest], event: Event) -> bool:
-    return all(
-        any(
-            (own := read_field(event, field)) is not None
-            and (not values or own.lower() in map(bytes.lower, values))
-            for field in fields
-        )
-        for fields, values in tests
-    )
-
-
-def _parse_value(text: bytes, event: Event) -> OwnTime:
-    local = (event.sender_id(), b"", -1)
-    if text[13:14] == b":":
-        with suppress(ValueError):
-            date = datetime.fromisoformat(text.decode())
-            return _UNIVERSAL if date.tzinfo else local, int(
-                date.replace(tzinfo=date.tzinfo or UTC).timestamp()
-            )
-    if re.fullmatch(rb"\d{10}(?:\d{3}){0,3}(?:\.\d*)?", text):
-        return _UNIVERSAL, int(text[:10])
-    time = _read_time(event.sender_id(), text, event.read_at)
-    return (local, time[1]) if time and time[0] != _UNIVERSAL else time
-
-
-def find_excess_span(own_times: Iterable[OwnTime], timeframe_s: int) -> int:
-    """Return the seconds that these times span; 0 if they fit into `timeframe_s`."""
+def find_excess_span(logs: Iterable[tuple[bytes, bytes]], timeframe_s: int, received_at: float) -> int:
+    """Return the seconds that the own times of these (sender, log) pairs span; 0 if they fit into `timeframe_s`."""
     times: dict[_Clock, list[int]] = {}
-    for clock, second in filter(None, own_times):
-        times.setdefault(clock, []).append(second)
+    for sender, log in logs:
+        if (log_time := _read_time(sender, log, received_at)) is not None:
+            times.setdefault(log_time[0], []).append(log_time[1])
     span_s = max([max(seconds) - min(seconds) for seconds in times.values()], default=0)
     return span_s if span_s > timeframe_s + TOLERANCE_S else 0
 

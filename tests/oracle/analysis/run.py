@@ -246,8 +246,6 @@ class Oracle:
         rule = self.program.rules_by_info[second.rule]
         crosses_agents = rule.search is not None and rule.search.correlation.crosses_agents
         if second.is_alert and _is_count(second) and not crosses_agents:
-            if not _is_count(first) and level < second.level:
-                level = 0
             level = max(level, throttles.find_reported_count(event))
         if level and second.level < level + rule.min_gain:
             second.is_alert = second.is_mailed = False
@@ -343,9 +341,7 @@ class Oracle:
             hostname = self._short_name
             if raw_event.queue == FROM_NETWORK:
                 hostname = location if self.program.reads_more_headers else hostname
-                header_host = (
-                    location if header.timestamp is not None or self.program.reads_more_headers else None
-                )
+                header_host = None if header.timestamp is None else location
         log = header.log
         event = Event(
             raw_event.at,

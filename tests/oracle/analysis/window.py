@@ -13,7 +13,7 @@ from garrison.analysis.program import Correlation, Program, Rule, RuleCondition,
 from garrison.analysis.rules.conditions import name_field
 from tests.oracle.analysis.conditions import passes, read_field
 from tests.oracle.analysis.fields import Event, add_internal_field, find_field
-from tests.oracle.analysis.log_times import OwnTime, find_excess_span, find_own_time
+from tests.oracle.analysis.log_times import find_excess_span
 from tests.oracle.analysis.patterns import matches
 
 MAX_PREVIOUS_LOGS: Final = 11
@@ -43,8 +43,7 @@ class RecordedEvent:
     `log_span_s` is that of the event's own verdict.
     """
 
-    def __init__(self, at: int, sender: bytes, log: bytes, mark: int, log_span_s: int, time: OwnTime) -> None:
-        self.time = time
+    def __init__(self, at: int, sender: bytes, log: bytes, mark: int, log_span_s: int) -> None:
         self.log_span_s = log_span_s
         self.sender = sender
         self.at = at
@@ -149,7 +148,6 @@ class EarlierEvents:
     """The windows of all composite rules."""
 
     def __init__(self, program: Program) -> None:
-        self._find_time = partial(find_own_time, program)
         self._table: dict[Key, Window] = {}
         self._attempts: dict[Key, dict[bytes, Attempts]] = {}
         self._plans: dict[Search, WindowPlan] = {}
@@ -217,7 +215,6 @@ class EarlierEvents:
                     event.full_log,
                     event.mark,
                     event.log_span_s,
-                    self._find_time(event),
                 )
             self._add_to_window(plan, event, sightings[plan.is_private])
 
@@ -248,7 +245,7 @@ class EarlierEvents:
         shown = search.needed if search.window is None else search.needed + 1
         for index in range(min(shown, MAX_PREVIOUS_LOGS)):
             previous_logs.setdefault(index, counted[index].log)
-        event.log_span_s = max(event.log_span_s, _find_log_span(search, counted, self._find_time(event)))
+        event.log_span_s = max(event.log_span_s, _find_log_span(search, counted, event))
         plan = self._plans[search]
         key = plan.get_window_key(event) or ()
         if not search.counts_alone:
@@ -279,9 +276,7 @@ class EarlierEvents:
             for user, item in self._attempts.get(key, {}).items()
             if abs(item.event.at - at) <= search.timeframe_s
         }
-        now = RecordedEvent(
-            at, event.sender_id(), event.full_log, event.mark, event.log_span_s, self._find_time(event)
-        )
+        now = RecordedEvent(at, event.sender_id(), event.full_log, event.mark, event.log_span_s)
         own = users[name.lower()] = users.pop(name.lower(), Attempts(now))
         if len(users) > frequency + 27:
             del users[next(iter(users))]
@@ -313,7 +308,7 @@ class EarlierEvents:
         ]
         previous_logs.clear()
         previous_logs.update(enumerate(item.log for item in earlier[:MAX_PREVIOUS_LOGS]))
-        event.log_span_s = _find_log_span(search, earlier, now.time)
+        event.log_span_s = _find_log_span(search, earlier, event)
         return True
 
     def _find_correlated(self, search: Search, rule_level: int, event: Event) -> list[RecordedEvent]:
@@ -397,11 +392,12 @@ def _insert_late_event(
         del window[0]
 
 
-def _find_log_span(search: Search, counted: list[RecordedEvent], own_time: OwnTime) -> int:
+def _find_log_span(search: Search, counted: list[RecordedEvent], event: Event) -> int:
     """Return `Verdict.log_span_s` of a rule that fires. A rule that follows one match takes over that match's span."""
     if not search.needed and counted[0].log_span_s:
         return counted[0].log_span_s
-    return find_excess_span([*(sighting.time for sighting in counted), own_time], search.timeframe_s)
+    logs = [(sighting.sender, sighting.log) for sighting in counted]
+    return find_excess_span([*logs, (event.sender_id(), event.full_log)], search.timeframe_s, event.at)
 
 
 def _get_host(event: Event) -> bytes:

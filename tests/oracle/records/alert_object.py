@@ -28,7 +28,6 @@ from garrison.analysis.event import (
     SigmaMatch,
     Verdict,
 )
-from garrison.core.ecs import FIELDS
 
 _COMPLIANCE = ("pci_dss", "cis", "gdpr", "gpg13", "hipaa", "nist_800_53", "tsc")
 _MAX_GROUP_BYTES: Final = 1023
@@ -54,16 +53,9 @@ def decode_log_text(data: bytes) -> str:
 def build_alert_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:
     """Build the JSON object of an alert; `alert_id` is `SECONDS.OFFSET`. A rule level of 0 is omitted."""
     shows_log = verdict.rule is None or verdict.rule.shows_full_log
-    alert = _build_alert(
+    return _build_alert(
         verdict, context, alert_id, include_rule=verdict.rule is not None, include_full_log=shows_log
     )
-    if verdict.ecs is None or verdict.hides_ecs:
-        return alert
-    nested = NestedFields()
-    for name, value in verdict.ecs.items():
-        text, kind = decode_log_text(value), FIELDS[name].type
-        nested.add(name, int(text) if kind == "number" else text.split() if kind == "hashes" else text)
-    return alert | {"normalized": nested.members}
 
 
 def build_archive_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import datetime
 import binascii
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -12,8 +11,7 @@ from msgspec.msgpack import encode as pack
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.plain_alert import replace_values
 from garrison.alerts.record import Context
-from garrison.alerts.spool_record import AGE_FIELD, SpoolBatch
-from garrison.core.ecs import FIELDS
+from garrison.alerts.spool_record import AGE_FIELD, SpoolBatch, pick_column_values
 from garrison.alerts.stored_text import to_duckdb_text
 from garrison.analysis.event import FROM_WINDOWS, LOCAL_AGENT, Arrival, Verdict
 from garrison.core.decoding import decode_msgpack
@@ -21,8 +19,6 @@ from tests.oracle.records import alert_object as record
 
 MAX_FIELDS_BYTES = 512 << 10
 OMITTED_FIELD = "garrison.omitted_fields"
-FIXED = ("source.ip", "destination.ip", "source.user.name", "user.name", "file.path", "related.hash")
-CUSTOMER_TAG = 96
 
 
 class PlainTexts(NamedTuple):
@@ -62,9 +58,9 @@ def build_columns(events: Sequence[tuple[Arrival, Verdict]], context: Context) -
         members = _merge_fields(arrival, verdict)
         texts += (
             source,
-            _pack_verdict(arrival, verdict, context) + _pack_tagged_values(verdict, context),
+            _pack_verdict(arrival, verdict, context),
             event.header_host,
-            *map((verdict.ecs or {}).get, FIXED),
+            *pick_column_values(members),
         )
         has_fields = members or event.dynamic or event.extra is not None
         fields.append(_encode_fields(members) if has_fields else b"")
@@ -96,16 +92,6 @@ def _pack_verdict(arrival: Arrival, verdict: Verdict, context: Context) -> bytes
             decoder and decoder.parent,
         )
     )
-
-
-def _pack_tagged_values(verdict: Verdict, context: Context) -> bytes:
-    if (ecs := verdict.ecs) is None:
-        return b""
-    start = ecs.get("event.start")
-    values = {tag: ecs.get(name) for tag, name in enumerate(FIELDS) if name not in (*FIXED, "event.start")}
-    values[CUSTOMER_TAG] = context.customer(record.decode_log_text(verdict.event.agent_id)).encode()
-    start_ms = start and round(datetime.fromisoformat(start.decode()).timestamp() * 1000)
-    return pack(start_ms) + b"".join(pack(tag) + pack(value) for tag, value in values.items() if value)
 
 
 def _merge_fields(arrival: Arrival, verdict: Verdict) -> dict[str, Any]:

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from decimal import Decimal
 from typing import Any
 
 import orjson
@@ -272,8 +271,6 @@ def _flatten_json_value(values_by_key: dict[bytes, list[bytes]], key: bytes, val
 
 
 def _serialize_json_value(value: Any) -> bytes:
-    if isinstance(value, float) and 1e-30 <= abs(value) < 1e30:
-        return f"{Decimal(repr(value)).normalize():f}".encode()
     if isinstance(value, float):
         return cjson.format_field_number(value).encode()
     try:

@@ -11,7 +11,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from garrison.analysis.decoders.products import Product, parse_product
 from garrison.analysis.event import DecoderInfo
 from garrison.analysis.fault_report import (
     CATEGORIES,
@@ -109,32 +108,25 @@ class DecoderText:
     node: DecoderNode | None = None
 
 
-def parse_decoder_file(text: bytes, report: DiagnosticReport) -> tuple[list[DecoderText], list[Product]]:
-    """Return the valid decoders and products of a file, in their order. Errors and warnings go to `report`."""
+def parse_decoder_file(text: bytes, report: DiagnosticReport) -> list[DecoderText]:
+    """Parse a decoder XML file and return its valid decoders in order. Errors and warnings go to `report`."""
     try:
         elements = read_elements(text, report.path)
     except RuleError as error:
         report.faults.extend(error.faults)
-        return [], []
-    decoders, products = [], []
+        return []
+    decoders = []
     for element in elements:
         if element.name.lower() == "var":
             continue
-        before = len(report.faults)
-        if element.name == "product":
-            product = parse_product(element, report)
-            if len(report.faults) == before:
-                products.append(product)
-            continue
         if element.name.lower() != "decoder":
-            report.error(
-                element.line, f"<{element.name}> in a decoder file", "expected <decoder>, <product> or <var>"
-            )
+            report.error(element.line, f"<{element.name}> in a decoder file", "expected <decoder> or <var>")
             continue
+        before = len(report.faults)
         decoder = _DecoderReader(element, report).read()
         if not any(not diagnostic.is_warning for diagnostic in report.faults[before:]):
             decoders.append(decoder)
-    return decoders, products
+    return decoders
 
 
 class _DecoderReader:

@@ -13,7 +13,6 @@ from msgspec import Struct
 
 from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.patterns import Pattern
-from garrison.core.ecs import FIELDS
 
 WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 
@@ -36,10 +35,6 @@ INTEL_FIELDS = frozenset(
 AGENT_FIELD = re.compile(rb"(@log\.|@)?agent\.(customer|groups|labels\..+)", re.IGNORECASE)
 """The values of an event's agent. With `@log.`, it is the decoded field of that name. Source: docs/customers.md."""
 
-ECS_PREFIX = b"@ecs."
-"""Rules name a normalized field with this prefix. Source: docs/normalization.md."""
-ECS_NAMES = frozenset(ECS_PREFIX + name.encode() for name in FIELDS)
-
 COMPILED_RULES = (
     "is_simple_http_request",
     "check_id_size",
@@ -59,10 +54,10 @@ class Field(NamedTuple):
 
     `builtin` is a static field, or one of BUILTIN_FIELDS or INTEL_FIELDS. `dynamic` is any other field, whose name is in
     lower case. `plain` is such a field with the plain form of a Windows event's value. `agent` is a value of the
-    event's agent, named without `agent.`. `ecs` is a normalized field.
+    event's agent, named without `agent.`.
     """
 
-    kind: Literal["builtin", "dynamic", "plain", "agent", "ecs"]
+    kind: Literal["builtin", "dynamic", "plain", "agent"]
     name: bytes
 
 
@@ -79,9 +74,7 @@ def builtin_field(name: str) -> Field:
 
 
 def dynamic_field(name: bytes) -> Field:
-    """Return the dynamic field of this name, in any case, one of INTEL_FIELDS, a normalized one, or the agent's."""
-    if name.lower() in ECS_NAMES:
-        return Field("ecs", name.lower().removeprefix(ECS_PREFIX))
+    """Return the dynamic field of this name, in any case, one of INTEL_FIELDS, or a value of the agent."""
     if match := AGENT_FIELD.fullmatch(name.lower()):
         return Field("dynamic", b"agent." + match[2]) if match[1] == b"@log." else Field("agent", match[2])
     return Field("builtin" if name.lower() in INTEL_FIELDS else "dynamic", name.lower())

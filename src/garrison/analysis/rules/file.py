@@ -19,7 +19,6 @@ from garrison.analysis.rules.draft import RuleDraft, finalize_rule
 from garrison.analysis.rules.options import read_option
 from garrison.analysis.rules.text import RuleText, definition_digest
 from garrison.analysis.syntax import RuleElementNode, read_elements
-from garrison.core.ecs import suggest_field
 from garrison.core.errors import RuleError
 
 MAX_ID_DIGITS = 6
@@ -45,16 +44,6 @@ ATTRIBUTES = (
     "overwrite",
 )
 _NUMBER = re.compile(rb"[0-9]+")
-_ECS_NAME = re.compile(rb"(?:^|[,|]|\$\()\s*(@ecs\.[^\s,|?)]*)", re.IGNORECASE)
-_OPTIONS_WITH_NAMES = (
-    "alias",
-    "description",
-    "different_field",
-    "distinct",
-    "not_same_field",
-    "same_field",
-    "throttle",
-)
 _ANY_RULE = re.compile(rb"""<rule\b[^>]*?\bid=["']([0-9]{1,6})["']""", re.IGNORECASE)
 """Finds the rule ids in a file whose XML is invalid.
 
@@ -112,7 +101,6 @@ def _read_rule(element: RuleElementNode, groups: bytes, report: DiagnosticReport
         report.error(element.spot, "a rule without any element", "expected <description> at least")
     for child in element.children:
         read_option(child, draft)
-        _check_ecs_names(child, report)
     if not rule.is_skipped and element.children:
         finalize_rule(draft)
     rule.definition = definition_digest(groups, element)
@@ -121,17 +109,6 @@ def _read_rule(element: RuleElementNode, groups: bytes, report: DiagnosticReport
     if not is_good or rule.is_skipped:
         report.broken.add(rule.id)
     return rule if is_good else None
-
-
-def _check_ecs_names(option: RuleElementNode, report: DiagnosticReport) -> None:
-    """Refuse a misspelled normalized field, which would never match."""
-    texts = [value for name, value in option.attributes if name != "pattern"]
-    if option.name.lower() in _OPTIONS_WITH_NAMES:
-        texts.append(option.text)
-    for name in (name.lower() for text in texts if b"@" in text for name in _ECS_NAME.findall(text)):
-        if name not in conditions.ECS_NAMES:
-            field = printable_excerpt(name.removeprefix(conditions.ECS_PREFIX))
-            report.error(option.spot, f"{field!r} is no normalized field", suggest_field(field))
 
 
 def _parse_rule_attributes(element: RuleElementNode, rule: RuleText, report: DiagnosticReport) -> None:

@@ -17,7 +17,6 @@ from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.patterns import OSMATCH, compile_pattern, compile_word_match
 from garrison.analysis.program import Lookup, Rule, RuleNode, Search
 from garrison.analysis.rules.cdb import CdbList
-from garrison.analysis.rules.conditions import ECS_NAMES
 from garrison.analysis.rules.file import MAX_FREQUENCY, MAX_LEVEL
 from garrison.analysis.rules.rule_builder import RuleBuilder, evaluation_priority
 from garrison.analysis.rules.text import RuleText
@@ -227,22 +226,12 @@ class TreeBuilder:
             and rule.decoded_as not in decoders
             and parents[0].rule.info.id < ROOT_IDS
         )
-        subjects = [condition.subject for condition in rule.conditions]
-        rule.is_ecs_top = (
-            all(parent.rule.info.id < ROOT_IDS and parent.rule.category == "syslog" for parent in parents)
-            and b"@subject" not in subjects
-            and (
-                not ECS_NAMES.isdisjoint(subjects)
-                or any(lookup.field.kind == "ecs" for lookup in rule.lookups)
-            )
-        )
         rule.is_starter = (
-            is_shipped
-            or rule.is_ecs_top
-            or needs_starter_decoder
-            or all(parent.rule.is_starter for parent in parents)
+            is_shipped or needs_starter_decoder or all(parent.rule.is_starter for parent in parents)
         )
-        rule.is_intel = all(parent.rule.is_intel for parent in parents) or b"@subject" in subjects
+        rule.is_intel = all(parent.rule.is_intel for parent in parents) or any(
+            condition.subject == b"@subject" for condition in rule.conditions
+        )
         rule.keeps_responses = "adds_alert" in parsed_rule.options or any(
             parent.rule.keeps_responses for parent in parents
         )
@@ -450,7 +439,7 @@ class TreeBuilder:
         rule = self._builder.build_rule(
             parsed_rule, old.number, cdb_lookups, old, shows_frequency=old.number in self._searched
         )
-        rule.is_starter, rule.is_intel, rule.is_ecs_top = old.is_starter, old.is_intel, old.is_ecs_top
+        rule.is_starter, rule.is_intel = old.is_starter, old.is_intel
         rule.min_gain, rule.keeps_responses = old.min_gain, old.keeps_responses
         if old.number in self._searched and parsed_rule.searches_earlier_events:
             rule.search = self._builder.build_correlation_search(parsed_rule, self._searched[old.number])
@@ -507,23 +496,13 @@ class TreeBuilder:
             if rule.search is not None and rule.search.window in counted
         }
 
-    def select_roots(self, has_top_rule: Callable[[Rule], bool], *, is_ecs: bool = False) -> list[RuleNode]:
-        """Return the roots of one layer, with the children that `has_top_rule` accepts.
-
-        `is_ecs` selects among the rules that test normalized fields, and otherwise among all others.
-        """
+    def select_roots(self, has_top_rule: Callable[[Rule], bool]) -> list[RuleNode]:
+        """Return the roots of one layer, with the children that `has_top_rule` accepts."""
         roots = [
-            RuleNode(
-                root.rule,
-                [
-                    child
-                    for child in root.children
-                    if child.rule.is_ecs_top == is_ecs and has_top_rule(child.rule)
-                ],
-            )
+            RuleNode(root.rule, [child for child in root.children if has_top_rule(child.rule)])
             for root in self._roots
         ]
-        return [root for root in roots if root.children or not (root.rule.is_silent or is_ecs)]
+        return [root for root in roots if root.children or not root.rule.is_silent]
 
 
 def _list_parent_ids(parsed_rule: RuleText) -> tuple[int, ...] | None:

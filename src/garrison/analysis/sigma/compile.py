@@ -5,24 +5,21 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 from dataclasses import replace
 
-from garrison.analysis.decoders.products import SigmaFormat
 from garrison.analysis.event import MitreMark, RuleInfo, SigmaMatch
 from garrison.analysis.sigma.conditions import check_formula
 from garrison.analysis.sigma.model import ConvertedRule, CorrelationLogic, Formula, decode_rule_set
 from garrison.analysis.sigma.program import SigmaProgram
-from garrison.analysis.sigma.sources import DECODER_SOURCE, map_source_fields
+from garrison.analysis.sigma.sources import DECODER_SOURCE, is_known_source
 from garrison.analysis.source import SourceFile, Thresholds
 from garrison.core.errors import Diagnostic
 
 
-def compile_sigma(
-    files: tuple[SourceFile, ...], thresholds: Thresholds, formats: tuple[SigmaFormat, ...]
-) -> SigmaProgram:
+def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds) -> SigmaProgram:
     """Compile Sigma rule set files into a `SigmaProgram`. Errors and warnings are returned in its `faults` field.
 
     If two files contain the same Sigma rule, the first file wins. So a local copy can replace a public rule.
     """
-    builder = _SigmaBuilder(formats)
+    builder = _SigmaBuilder()
     for file in files:
         for line, rule in decode_rule_set(file, builder.diagnostics).items():
             builder.add_rule(rule, _build_rule_info(rule, file.path, line, thresholds))
@@ -76,8 +73,7 @@ def sort_correlations_by_dependency(
 
 
 class _SigmaBuilder:
-    def __init__(self, formats: tuple[SigmaFormat, ...]) -> None:
-        self._formats, self._sources = formats, map_source_fields(formats)
+    def __init__(self) -> None:
         self.diagnostics: list[Diagnostic] = []
         self._rules: dict[str, RuleInfo] = {}
         self._formulas: dict[str, dict[str, Formula]] = {}
@@ -92,7 +88,7 @@ class _SigmaBuilder:
             return
         if isinstance(logic, CorrelationLogic):
             self._correlations[rule.uuid] = logic
-        elif logic.source not in self._sources and not logic.source.startswith(DECODER_SOURCE):
+        elif not is_known_source(logic.source):
             # No error, because a newer node may have written the set during an upgrade.
             self.diagnostics.append(
                 _make_dropped_rule_warning(info, f"the log source {logic.source[:60]!r} is unknown")
@@ -125,7 +121,6 @@ class _SigmaBuilder:
             sources=self._formulas,
             correlations=correlations,
             silent=frozenset(uuid for uuid, _ in counted if (uuid, True) not in counted),
-            json_formats=self._formats,
             faults=tuple(self.diagnostics),
         )
 

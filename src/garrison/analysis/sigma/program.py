@@ -9,7 +9,6 @@ from typing import Any
 
 import msgspec
 
-from garrison.analysis.decoders.products import SigmaFormat
 from garrison.analysis.event import RuleInfo
 from garrison.analysis.rules.conditions import Check
 from garrison.analysis.sigma.conditions import build_condition_row
@@ -32,7 +31,6 @@ class SigmaProgram:
     correlations: Mapping[str, CorrelationLogic] = field(default_factory=dict)
     silent: frozenset[str] = frozenset()
     exceptions: Mapping[str, Sequence[Sequence[Check]]] = field(default_factory=dict)
-    json_formats: tuple[SigmaFormat, ...] = ()
     faults: tuple[Diagnostic, ...] = ()
 
 
@@ -58,7 +56,6 @@ def build_sigma_table(program: SigmaProgram) -> dict[str, Any]:
             }
             for source, formulas in program.sources.items()
         },
-        "json_formats": program.json_formats,
         "correlations": [
             _build_correlation_row(uuid, logic, numbers) for uuid, logic in program.correlations.items()
         ],

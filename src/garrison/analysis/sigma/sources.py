@@ -1,4 +1,4 @@
-"""Names the log sources of Sigma rules and their fields, as the core and the products' files know them. Pure.
+"""Names the log sources of Sigma rules and their fields, as the core's readers know them. Pure.
 
 A source is named by the words of Sigma's `logsource`: `windows/process_creation`, `aws/cloudtrail`, `webserver`.
 `decoder/NAME` stands for all events of one decoder, with the decoder's own field names.
@@ -6,25 +6,25 @@ A source is named by the words of Sigma's `logsource`: `windows/process_creation
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
-from garrison.analysis.decoders.products import Product, SigmaFormat, list_starter_products
 from garrison.analysis.native import list_sigma_source_keys
 
 DECODER_SOURCE: Final = "decoder/"
 
 _KEYS: Final = list_sigma_source_keys()
+SOURCES: Final = frozenset(_KEYS)
 
 
-def list_json_formats(site_products: Iterable[Product] = ()) -> tuple[SigmaFormat, ...]:
-    """Return the site's formats, and then the shipped ones. These stay also if the site replaces their product."""
-    return tuple(one for product in (*site_products, *list_starter_products()) for one in product.sigma)
+def is_known_source(source: str) -> bool:
+    """Return True for a supported log source, such as `aws/cloudtrail`, and for the form `decoder/NAME`."""
+    return source in SOURCES or source.startswith(DECODER_SOURCE)
 
 
-def map_source_fields(formats: Iterable[SigmaFormat]) -> dict[str, list[bytes] | None]:
-    """Return each log source with the normalized names of all fields that its events can have; None for any."""
-    return _KEYS | {source: None for one in formats for source in one.sources}
+def get_source_fields(source: str) -> frozenset[bytes] | None:
+    """Return the normalized names of all fields that the events of a source can have; None if they can have any."""
+    keys = _KEYS.get(source)
+    return None if keys is None else frozenset(keys)
 
 
 def normalize_field_name(name: bytes) -> bytes:

@@ -14,7 +14,7 @@ from typing import Any
 
 from garrison.access.past_rights import PastRights
 from garrison.api.alerts.filter import FROM_NOW, Filters, build_filter
-from garrison.api.alerts.scope import build_past_rights, check_customer
+from garrison.api.alerts.scope import build_past_rights
 from garrison.api.alerts.views import build_cluster_search
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
@@ -31,7 +31,6 @@ from garrison.history.search.match import (
     list_shown_agent_ids,
 )
 from garrison.history.search.merge import add_node_name
-from garrison.history.search.values import get_field_texts
 from garrison.web.answers.alerts import (
     ALERTS,
 )
@@ -68,7 +67,6 @@ routes = TypedRoutes()
 async def stream_alerts(call: Call, api: Api, filters: Filters) -> ApiReply:
     """Stream new alerts from all nodes to the client as server-sent events."""
     build_cluster_search(api, filters.node)
-    check_customer(call.rights, api, filters.customer)
     test = build_alert_matcher(build_filter(filters, FROM_NOW, None, call.at))
     listener = api.stream.add_listener(filters.level)
     events = _AlertEventStream(call, api, test)
@@ -146,8 +144,6 @@ class _AlertEventStream:
             if live is None:
                 break
             if self._call["node"] not in ("", live.node) or not _may_read_alert(rights, live.alert):
-                continue
-            if self._call["customer"] not in ("", *get_field_texts(live.alert, "agent.customer")):
                 continue
             self._seen += 1
             if self._matches_alert(live.alert, live.lowercase_line):

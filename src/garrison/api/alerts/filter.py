@@ -53,7 +53,6 @@ class Filters(Struct, frozen=True, kw_only=True):
     rule: Annotated[str, formats.NUMBERS, Meta(description="the id of a rule")] = ""
     rule_group: Annotated[str, TEXT, Meta(description="a group of rules")] = ""
     agent: Annotated[str, TEXT, Meta(description="the id or name of an agent")] = ""
-    customer: Annotated[str, formats.GROUP, Meta(description="only the records of this customer")] = ""
     address: Annotated[str, TEXT, Meta(description="an IP address, as source or destination")] = ""
     user: Annotated[str, TEXT, Meta(description="a user name, as actor or target")] = ""
     node: Annotated[str, formats.NAMES, Meta(description="only alerts of this node")] = ""
@@ -76,7 +75,7 @@ def build_filter(
     request_time: datetime,
     record_type: Kind = "alerts",
 ) -> AlertFilter:
-    """Return the filter of a search. The caller applies `node`, and turns `customer` into a scope.
+    """Return the filter of a search.
 
     Raises an API error (HTTP 400) for invalid times, or 1407 for an invalid query.
     """

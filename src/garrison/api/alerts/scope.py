@@ -10,7 +10,7 @@ from garrison.api.agents.items import MANAGER_ID
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.core.agent_scope import END_MS, AgentPeriod, AgentScope
-from garrison.registry.memberships import Past, list_customer_periods, list_memberships, require_customer
+from garrison.registry.memberships import Past, list_memberships
 
 READ = ("agent:read",)
 
@@ -31,37 +31,10 @@ async def find_agent_scope(call: Call, api: Api) -> AgentScope | None:
     return await find_scope(call.rights, api)
 
 
-async def find_scope(
-    rights: Rights, api: Api, actions: Sequence[str] = READ, customer: str = ""
-) -> AgentScope | None:
-    """Return the agents and periods on which these rights allow all actions; None if there is no restriction.
-
-    A `customer` narrows the result to the times in which its hosts belonged to it.
-    """
-    past, agents = build_past_rights(rights, api, actions), api.agents
-    scope = None if past is None else await api.thread_pool(lambda: _build_scope(past, api))
-    if not customer:
-        return scope
-    check_customer(rights, api, customer)
-
-    def narrow() -> AgentScope:
-        pasts, settings = dict(agents.get_pasts()), agents.get_group_settings()
-        periods = list_customer_periods(customer, agents.snapshot(), pasts, settings)
-        return AgentScope((), periods) if scope is None else scope.keep_periods(periods)
-
-    return await api.thread_pool(narrow)
-
-
-def may_know_customer(rights: Rights, name: str) -> bool:
-    """Return True if the caller may learn whether this customer exists."""
-    is_provider = rights.allows_on_all_resources("agent:read", "agent:id")
-    return is_provider or rights.allows("group:read", {"group:id": (name,)})
-
-
-def check_customer(rights: Rights, api: Api, name: str) -> None:
-    """Refuse an unknown customer, if the caller may know that. An empty name stands for all."""
-    if name and may_know_customer(rights, name):
-        require_customer(name, api.agents.get_group_settings())
+async def find_scope(rights: Rights, api: Api, actions: Sequence[str] = READ) -> AgentScope | None:
+    """Return the agents and periods on which these rights allow all actions; None if there is no restriction."""
+    past = build_past_rights(rights, api, actions)
+    return None if past is None else await api.thread_pool(lambda: _build_scope(past, api))
 
 
 def _build_scope(rights: PastRights, api: Api) -> AgentScope:

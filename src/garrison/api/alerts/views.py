@@ -12,7 +12,7 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta, structs
 
 from garrison.api.alerts.filter import COLUMNS, FIELDS, ORDER, Filters, Period, build_filter
-from garrison.api.alerts.scope import find_scope
+from garrison.api.alerts.scope import find_agent_scope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import WAIT
@@ -78,8 +78,7 @@ async def _begin_search(
     call: Call, api: Api, kind: Kind, period: Period, filters: Filters
 ) -> tuple[ClusterSearch, AlertFilter]:
     search = build_cluster_search(api, filters.node)
-    scope = await find_scope(call.rights, api, customer=filters.customer)
-    return search, build_filter(filters, period, scope, call.at, kind)
+    return search, build_filter(filters, period, await find_agent_scope(call, api), call.at, kind)
 
 
 async def search_records(

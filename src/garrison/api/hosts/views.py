@@ -16,7 +16,6 @@ from garrison.api.agents.items import NEVER, AgentRow
 from garrison.api.agents.routes import AGENTS
 from garrison.api.agents.views import require_agent_row
 from garrison.api.alerts.filter import QUERY, TEXT
-from garrison.api.alerts.scope import check_customer
 from garrison.api.hosts.arguments import (
     AS_OF,
     build_host_state_row_filter,
@@ -144,16 +143,11 @@ async def search_all_hosts(
     wanted: _Rows,
     agents_list: _Agents,
     options: Annotated[ListOptions, (*build_list_parameters("distinct q"), QUERY)],
-    customer: Annotated[str, formats.GROUP, Meta(description="only the present hosts of this customer")] = "",
 ) -> FleetRows:
     """Return one page of the matching rows of all hosts."""
-    check_customer(call.rights, api, customer)
 
     def read(hosts: HostReader) -> FleetRows:
         agents = _select_agents(call, api, wanted, agents_list, failures := Failures())
-        if customer:
-            members = {int(agent.id) for agent in api.agents.snapshot() if customer in agent.groups}
-            agents = sorted(members if agents is None else members.intersection(agents))
         as_of = parse_time_parameter(call, "as_of", wanted.as_of)
         rows = _select_rows(call, hosts, wanted, options, agents, as_of, agent_id=kinds.AGENT)
         page = fetch_row_page(rows, options, "agent_id", ["agent_id"])

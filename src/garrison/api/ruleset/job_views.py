@@ -72,7 +72,6 @@ class NewHunt(Struct, frozen=True):
     since: Time = "90d"
     until: Time = ""
     group: _Group = ""
-    customer: _Group = ""
 
 
 class NewSilenceCheck(Struct, frozen=True):
@@ -105,9 +104,7 @@ async def start_rehearsal(call: Call, api: Api, body: NewRehearsal) -> JobHeader
 @routes.add("POST /x/v1/hunts", READ, "search past events for indicators")
 async def start_hunt(call: Call, api: Api, body: NewHunt) -> JobHeader:
     def make_task() -> HuntTask:
-        return HuntTask(
-            indicators=parse_indicators("\n".join(body.indicators), "indicators"), customer=body.customer
-        )
+        return HuntTask(indicators=parse_indicators("\n".join(body.indicators), "indicators"))
 
     return await start_history_job(call, api, make_task, body.since, body.until, body.group)
 

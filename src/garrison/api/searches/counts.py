@@ -46,7 +46,6 @@ class Question(NamedTuple):
     wanted: AlertFilter
     node: str
     by: tuple[str, ...]
-    customer: str = ""
 
 
 class Group(NamedTuple):
@@ -108,7 +107,7 @@ def parse_saved_query(query: str, at: datetime) -> Question:
     values["q"] = f"({values['q']}) AND " * bool(values["q"]) + f"NOT location={LOCATION}"
     is_events = kind == "events" and fields.get("live") != "yes"
     wanted = build_filter(Filters(**values), FROM_NOW, None, at, "events" if is_events else "alerts")
-    return Question(wanted, values["node"], by, values["customer"])
+    return Question(wanted, values["node"], by)
 
 
 async def count_matches(
@@ -116,7 +115,7 @@ async def count_matches(
 ) -> Counted:
     """Count the period that ends at `until`. Raises `GarrisonError` if no node answers."""
     wanted = replace(question.wanted, since=until - alert.period_s, until=until - 0.001)
-    wanted = wanted.restrict(await find_scope(rights, api, ("agent:read", RAISE), question.customer))
+    wanted = wanted.restrict(await find_scope(rights, api, ("agent:read", RAISE)))
     fields, result = tuple(dict.fromkeys((*question.by, "agent.id"))), Counted({}, [], set())
 
     async def read_rows(selected: AlertFilter) -> tuple[list[_Row], bool]:

@@ -9,7 +9,6 @@ from msgspec import Meta
 from msgspec.structs import asdict
 
 from garrison.access.session import Identity, Session
-from garrison.api.alerts.scope import may_know_customer
 from garrison.api.http import envelope, formats
 from garrison.api.http.application import CURRENT_SESSION
 from garrison.api.http.errors import build_api_error
@@ -51,12 +50,10 @@ async def log_in(
 @routes.add(f"GET {CURRENT_SESSION}", "", "the session of this call, and its rights")
 async def get_current_session(call: Call, api: Api) -> CurrentSession:
     """Return the caller's session with its rights. `is_verified` is false while this node cannot reach the engine."""
-    customers = sorted(name for name, group in api.agents.get_group_settings().items() if group.is_customer)
     return CurrentSession(
         **asdict(_describe_session(call, _require_session(call))),
         is_verified=call.caller.is_verified,
         rights={**call.rights.effects_by_action(), "rbac_mode": call.rights.mode},
-        customers=tuple(name for name in customers if may_know_customer(call.rights, name)),
     )
 
 

@@ -26,13 +26,11 @@ from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option, print_error, print_table
 from garrison.cluster.control.client import call_control_socket, print_json
-from garrison.core.agent_scope import AgentScope
 from garrison.core.decoding import convert
 from garrison.core.errors import TEMPORARY_CODES, CoordinationError, GarrisonError, NodeUnavailable, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import validate_and_convert
 from garrison.core.times import format_iso_time
-from garrison.history.customers import ListCustomerPeriods
 from garrison.history.search.cluster_client import ClusterSearch
 from garrison.history.search.counting import count_top_values
 from garrison.history.search.coverage import Coverage
@@ -137,9 +135,6 @@ def _search_and_print(options: argparse.Namespace) -> Mapping[str, NodeOutcome]:
         )
     target = create_target_node_client(options)
     if isinstance(target, LocalTarget):
-        if filters.customer:
-            periods = call_control_socket(target.home, ListCustomerPeriods(filters.customer))
-            alert_filter = alert_filter.restrict(AgentScope((), periods))
         result = asyncio.run(_search_through_control_socket(target.home, alert_filter, filters.node, options))
     else:
         result = _search_through_api(target, f"/x/v1/{alert_filter.kind}", given_filters, options)

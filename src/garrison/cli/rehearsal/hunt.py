@@ -27,7 +27,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file", help="one address, network, domain, URL or hash on each line; - for standard input"
     )
     parser.add_argument("--agents", default="", metavar="GROUP", help="only events of this group's agents")
-    parser.add_argument("--customer", default="", help="only events of this customer")
     add_samples_option(parser)
     add_job_options(parser, "90d")
 
@@ -39,10 +38,7 @@ def run(options: argparse.Namespace) -> int:
     """
 
     def build_request() -> JobRequest:
-        task = HuntTask(
-            indicators=parse_indicators(_read_indicator_file(options.file), options.file),
-            customer=options.customer,
-        )
+        task = HuntTask(indicators=parse_indicators(_read_indicator_file(options.file), options.file))
         return JobRequest(
             task=task, period=parse_time_period(options.since, options.until), group=options.agents
         )

@@ -56,7 +56,6 @@ def format_job_status(status: JobStatus, max_sample_events: int) -> Iterator[str
     """
     job = status.job
     senders = f" of group {job.group}" if job.group else ""
-    senders += f" of customer {job.customer}" if job.customer else ""
     yield (
         f"{status.events:,} events{senders} from {format_utc_time(job.period.since)} to "
         f"{format_utc_time(job.period.until)}"

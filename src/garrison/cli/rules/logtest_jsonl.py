@@ -131,7 +131,6 @@ def analyze_logs_in_new_session(
     return {
         **_extract_decoder_rule_id_and_level(verdict),
         **({"note": explanation} if explanation else {}),
-        **({"normalized": verdict.format_ecs()} if verdict and verdict.ecs else {}),
         "answers": responses,
     }
 

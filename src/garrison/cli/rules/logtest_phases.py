@@ -52,11 +52,6 @@ def format_enrichment(alert: Mapping[str, Any]) -> str:
     return "\n".join(["", "**Indicators and places:", *lines]) if lines else ""
 
 
-def format_normalized(fields: Mapping[str, Any]) -> str:
-    """Format the member `normalized` of a logtest reply."""
-    return "\n".join(["", "**Normalized fields (ECS):", *_format_nested_fields(fields)])
-
-
 def format_layer_verdict(layer: str, result: Mapping[str, Any]) -> str:
     """Format the member `starter` or `intel` of a logtest reply."""
     rule = result["output"]["rule"]

@@ -9,11 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from garrison.analysis.decoders.file import parse_decoder_file
-from garrison.analysis.decoders.products import Product
-from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.sigma.model import encode_rule_set
-from garrison.analysis.sigma.sources import list_json_formats, map_source_fields
 from garrison.analysis.source import SourceFile
 from garrison.cli.ruleset.change import SetChange, print_why_set_is_unchanged
 from garrison.cli.ruleset.node_checks import require_master_node
@@ -39,11 +35,7 @@ def add_rules_to_set(options: argparse.Namespace) -> int:
     sources = read_sigma_files(options.files)
     if options.check:
         return int(
-            bool(
-                _convert_sigma_files(
-                    sources, options, files.path, files.load_rule_id_map(options.first_id)
-                ).refused
-            )
+            bool(_convert_sigma_files(sources, options, files.load_rule_id_map(options.first_id)).refused)
         )
     folder = options.out.resolve()
     if (home := Home(folder.parent.parent)).rules == folder:
@@ -54,7 +46,7 @@ def add_rules_to_set(options: argparse.Namespace) -> int:
         if diagnostics:
             raise RuleError(diagnostics)
         files.new_ids = files.load_rule_id_map(options.first_id)
-        conversion = _convert_sigma_files(sources, options, files.path, files.new_ids)
+        conversion = _convert_sigma_files(sources, options, files.new_ids)
         if options.strict and conversion.refused:
             return 1
         files.replace_content(encode_rule_set((existing_rules | conversion.rules).values()))
@@ -70,7 +62,7 @@ def replace_rule_set(change: SetChange, options: argparse.Namespace, sources: It
     The caller holds the lock of the folder.
     """
     change.sigma.new_ids = change.sigma.load_rule_id_map(options.first_id)
-    conversion = _convert_sigma_files(sources, options, change.sigma.path, change.sigma.new_ids)
+    conversion = _convert_sigma_files(sources, options, change.sigma.new_ids)
     if not conversion.rules:
         raise PeerError("no rule was converted, so the set stays as it is")
     if options.strict and conversion.refused:
@@ -88,14 +80,10 @@ def read_sigma_files(paths: Iterable[Path]) -> Iterator[SourceFile]:
 
 
 def _convert_sigma_files(
-    sources: Iterable[SourceFile], options: argparse.Namespace, set_path: Path, rule_id_map: RuleIdMap
+    sources: Iterable[SourceFile], options: argparse.Namespace, rule_id_map: RuleIdMap
 ) -> Conversion:
     """Convert Sigma files, print the rejected rules and the totals, and return the result."""
-    source_options = SourceOptions(
-        decoder=options.decoder,
-        names=_read_field_name_mapping(options.fields),
-        sources=map_source_fields(list_json_formats(_read_site_products(set_path))),
-    )
+    source_options = SourceOptions(decoder=options.decoder, names=_read_field_name_mapping(options.fields))
     conversion = convert_sigma_files(sources, source_options, rule_id_map.get_or_assign_id)
     for refusal in conversion.refused:
         print(
@@ -105,13 +93,6 @@ def _convert_sigma_files(
         f"Sigma rules: {len(conversion.rules)} converted, {len(conversion.refused)} refused", file=sys.stderr
     )
     return conversion
-
-
-def _read_site_products(set_path: Path) -> Iterator[Product]:
-    """Yield the valid products in the folder `decoders` beside that of a set."""
-    for path in sorted(set_path.resolve().parent.parent.glob("decoders/*.xml")):
-        if b"<sigma" in (text := path.read_bytes()):
-            yield from parse_decoder_file(text, DiagnosticReport(str(path)))[1]
 
 
 def _find_rule_files(paths: Iterable[Path]) -> list[Path]:

@@ -107,9 +107,8 @@ def start_history_job_through_api(api: CommandTarget, request: JobRequest) -> Jo
         "max_alerts_per_day": request.max_alerts_per_day,
     }
     match request.task:
-        case HuntTask(indicators=indicators, customer=customer):
+        case HuntTask(indicators=indicators):
             path, body["indicators"] = "/x/v1/hunts", indicators
-            body["customer"] = customer or None
         case RehearsalTask(files=files):
             path = "/x/v1/rehearsals"
             body["files"] = {

@@ -6,10 +6,8 @@ describes the valid syntax.
 
 from __future__ import annotations
 
-import codecs
 import ipaddress
 import re
-from zoneinfo import ZoneInfo
 
 _ZONE = re.compile(r"[A-Za-z0-9_.-]{1,64}")
 _AGENT_NAME = re.compile(r"(?!\.)[A-Za-z0-9._-]{2,128}")
@@ -98,23 +96,3 @@ def find_os_regex_syntax_problem(text: str) -> str | None:
             return "a valid OS_Regex, with parentheses in pairs, and without '(' or '|' inside of them"
         position = item.end()
     return "a valid OS_Regex, with parentheses in pairs" if depth else None
-
-
-def is_syslog_encoding(name: str) -> bool:
-    """Return True for an encoding that writes ASCII as it is, because the framing of syslog needs that."""
-    families = (
-        r"utf-8|gb\w+|big5\w*|euc_(?:jp|kr)|shift_jis|iso8859-\d+|koi8-\w|cp(?:437|85\d|866|874|9\d\d|125\d)"
-    )
-    try:
-        return re.fullmatch(families, codecs.lookup(name).name) is not None
-    except (LookupError, ValueError):
-        return False
-
-
-def is_time_zone(name: str) -> bool:
-    """Return True for a name in this host's database of time zones."""
-    try:
-        ZoneInfo(name)
-    except (LookupError, ValueError, OSError):
-        return False
-    return True

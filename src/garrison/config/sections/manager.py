@@ -18,7 +18,6 @@ from garrison.config.model import (
     RemoteConfig,
     RulesetConfig,
     RuleTestConfig,
-    SenderConfig,
 )
 from garrison.config.options import (
     NETWORK,
@@ -146,7 +145,6 @@ def read_remote(section: Section) -> RemoteConfig:
         proxy_trusted=_read_networks(section, "proxy_trusted"),
         allowed_ips=_read_networks(section, "allowed-ips"),
         denied_ips=_read_networks(section, "denied-ips"),
-        senders=_read_senders(section),
     )
     section.report_unknown_options()
     line, diagnostics = section.element.line, section.diagnostics
@@ -158,8 +156,6 @@ def read_remote(section: Section) -> RemoteConfig:
         config = replace(config, protocols=frozenset({"tcp"}), has_default_protocols=False)
     elif config.tls_client_ca:
         diagnostics.add(line, "<tls_client_ca> checks nobody without <tls>", "add <tls>yes</tls>")
-    if not is_syslog and (config.encoding or config.time_zone or config.senders):
-        diagnostics.add(line, "<encoding>, <time_zone> and <sender> work only for syslog", "remove them here")
     if config.proxy_protocol and not config.proxy_trusted:
         expected = (
             "add the balancer's address there, because any other sender could pretend to have another address"
@@ -176,18 +172,6 @@ def read_remote(section: Section) -> RemoteConfig:
         message = "<allowed-ips> and <denied-ips> have no effect on agents"
         diagnostics.warn(line, message, "they apply only to <connection>syslog</connection>")
     return config
-
-
-def _read_senders(section: Section) -> tuple[SenderConfig, ...]:
-    senders = []
-    for part in section.list_subsections("sender"):
-        if len(part.find_all("address")) != 1:
-            part.diagnostics.add(
-                part.element.line, "<sender> needs one <address>", "name an address or a network"
-            )
-        if (sender := read_sections([part], SenderConfig())).address:
-            senders.append(sender)
-    return tuple(senders)
 
 
 def _read_protocols(section: Section, connection: str) -> frozenset[Protocol]:

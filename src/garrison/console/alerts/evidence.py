@@ -29,7 +29,6 @@ from garrison.console.columns import FIELD_NAME
 from garrison.console.entities import TextPiece, split_field_value, split_text
 from garrison.console.languages import N_
 from garrison.console.marks import format_place
-from garrison.core.ecs import NORMALIZED
 from garrison.core.windows_values import join_field_name
 
 MAX_SHOWN_FIELDS = 100
@@ -47,7 +46,7 @@ Pieces = tuple[TextPiece, ...]
 _Table = Sequence[tuple[str, str]]
 """Titles, each with the fields of which the first one with a value is shown."""
 
-_N, _W, _G = f"{NORMALIZED}.", "data.win.eventdata.", "data.gcp.protoPayload."
+_W, _G = "data.win.eventdata.", "data.gcp.protoPayload."
 _LEADS: _Table = (
     (
         N_("Command line"),
@@ -60,19 +59,19 @@ _LEADS: _Table = (
 _WHO: _Table = (
     (
         N_("Acting user"),
-        f"{_N}source.user.name data.srcuser {_W}subjectUserName {_W}sourceUser syscheck.audit.login_user.name "
-        f"data.user.username data.office365.UserId data.github.actor {_G}authenticationInfo.principalEmail",
+        f"data.srcuser {_W}subjectUserName {_W}sourceUser syscheck.audit.login_user.name data.user.username "
+        f"data.office365.UserId data.github.actor {_G}authenticationInfo.principalEmail",
     ),
     (
         N_("User"),
-        f"{_N}user.name data.dstuser {_W}targetUserName {_W}user data.audit.acct syscheck.audit.effective_user.name "
+        f"data.dstuser {_W}targetUserName {_W}user data.audit.acct syscheck.audit.effective_user.name "
         "syscheck.audit.user.name data.aws.userIdentity.userName data.aws.userIdentity.arn data.userPrincipalName",
     ),
     (N_("Login ID"), "data.audit.auid"),
     (
         N_("Source address"),
-        f"{_N}source.ip data.srcip data.src_ip {_W}ipAddress {_W}sourceIp data.aws.sourceIPAddress "
-        f"data.office365.ClientIP {_G}requestMetadata.callerIp",
+        f"data.srcip data.src_ip {_W}ipAddress {_W}sourceIp data.aws.sourceIPAddress data.office365.ClientIP "
+        f"{_G}requestMetadata.callerIp",
     ),
     (N_("Source host"), f"{_W}workstationName data.srchost"),
     (N_("Logon type"), f"{_W}logonType"),
@@ -112,15 +111,12 @@ _WHAT: _Table = (
 )
 _WHERE: _Table = (
     (N_("Agent address"), "agent.ip"),
-    (N_("Destination address"), f"{_N}destination.ip data.dstip data.dest_ip {_W}destinationIp"),
-    (N_("Port"), f"{_N}destination.port data.dstport data.dest_port {_W}destinationPort"),
+    (N_("Destination address"), f"data.dstip data.dest_ip {_W}destinationIp"),
+    (N_("Port"), f"data.dstport data.dest_port {_W}destinationPort"),
     (N_("Folder"), f"{_W}currentDirectory data.audit.cwd data.pwd syscheck.audit.process.cwd"),
     (N_("Container"), "data.container data.pod"),
     (N_("Service"), f"data.aws.eventSource {_G}serviceName data.office365.Workload"),
-    (
-        N_("Cloud account"),
-        f"{_N}cloud.account.id data.aws.recipientAccountId data.aws.userIdentity.accountId",
-    ),
+    (N_("Cloud account"), "data.aws.recipientAccountId data.aws.userIdentity.accountId"),
     (N_("Region"), "data.aws.awsRegion"),
     (N_("Location"), "data.win.system.channel location"),
 )
@@ -238,11 +234,7 @@ def list_sigma_rule_ids(alerts: Sequence[Mapping[str, Any]]) -> list[str]:
 def split_shown_value(field: str, text: str, limit: int = MAX_FIELD_CHARS) -> Pieces:
     """Return a value in pieces. A mark that reverses the direction of text becomes visible."""
     text = reveal_direction_marks(text)
-    return (
-        split_field_value(field.removeprefix(_N), text)
-        if len(text) <= limit
-        else split_text(truncate_text(text, limit))
-    )
+    return split_field_value(field, text) if len(text) <= limit else split_text(truncate_text(text, limit))
 
 
 def _read_field(alert: Mapping[str, Any], field: str) -> str:
@@ -301,7 +293,7 @@ def _iter_details(alert: Mapping[str, Any]) -> Iterator[Fact]:
 def _iter_hosts(alert: Mapping[str, Any]) -> Iterator[Fact]:
     """Yield the agent, and the host that the log names if that is another one, such as a syslog sender."""
     agent = _read_field(alert, "agent.name")
-    field, named = _find_first_value(alert, f"{_N}host.name predecoder.hostname data.win.system.computer")
+    field, named = _find_first_value(alert, "predecoder.hostname data.win.system.computer")
     is_other = named and named.lower().partition(".")[0] != agent.lower().partition(".")[0]
     if is_other:
         yield Fact(N_("Host"), split_shown_value(field, named))
@@ -369,8 +361,7 @@ def _make_sigma_match(match: Mapping[str, Any], sigma_rules: Mapping[str, Any]) 
 def _iter_fields(alert: Mapping[str, Any]) -> Iterator[AlertField]:
     """Yield the decoded fields first. The log, the diff, the hits and the Sigma matches have places of their own."""
     for top in sorted(alert, key=lambda name: name not in ("data", "syscheck")):
-        for path, value in _iter_leaves(alert[top], top, 1):
-            name = path.removeprefix(_N)  # searches know these by their names in ECS
+        for name, value in _iter_leaves(alert[top], top, 1):
             if name in ("full_log", "syscheck.diff", "rule.sigma", "indicators"):
                 continue
             text = format_alert_value(value)

@@ -79,7 +79,7 @@ PLAIN_COLUMNS = choose_columns(
 )
 """The columns of a list of alerts that the user cannot change."""
 RETRY = b"retry: 500\n\n"
-FILTERS = ("level", "rule", "rule_group", "agent", "customer", "address", "user", "node", "text", "q")
+FILTERS = ("level", "rule", "rule_group", "agent", "address", "user", "node", "text", "q")
 GROUPS = 20
 BRUTE_FORCE = {
     "since": "yesterday",

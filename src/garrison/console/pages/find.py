@@ -135,9 +135,7 @@ async def find_entity(visit: Visit) -> Page:
             lookup = None
     mentions = None
     if readings[0].kind not in ("hash", "network", "domain", "url"):
-        mentions = await visit.try_get_as(
-            RecordPage, ALERTS, text=readings[0].value, since=since, limit=1, customer=visit.query["customer"]
-        )
+        mentions = await visit.try_get_as(RecordPage, ALERTS, text=readings[0].value, since=since, limit=1)
     return Page(
         "find.html",
         {
@@ -169,15 +167,11 @@ def _choose_hunted_value(entity: Entity) -> str:
 async def _fetch_agents(visit: Visit, entity: Entity) -> PageData:
     """Fetch the agents that have this address or id, or this text in their name."""
     if entity.kind == "address":
-        return await visit.try_get(
-            "/agents", q=f"ip={entity.value}", limit=ROWS, group=visit.query["customer"]
-        )
+        return await visit.try_get("/agents", q=f"ip={entity.value}", limit=ROWS)
     if entity.kind != "host":
         return PageData()
     by_id = f",id={int(entity.value)}" if re.fullmatch("[0-9]{1,8}", entity.value) else ""
-    return await visit.try_get(
-        "/agents", q=f"name~{entity.value}{by_id}", sort="name", limit=ROWS, group=visit.query["customer"]
-    )
+    return await visit.try_get("/agents", q=f"name~{entity.value}{by_id}", sort="name", limit=ROWS)
 
 
 async def _fetch_report(visit: Visit, entity: Entity, since: str) -> EntityReport:
@@ -187,12 +181,7 @@ async def _fetch_report(visit: Visit, entity: Entity, since: str) -> EntityRepor
     newest = PageData()
     if alerts.count:
         newest = await visit.try_get_as(
-            RecordPage,
-            ALERTS,
-            **_build_filters(entity, "alerts"),
-            since=since,
-            limit=ROWS,
-            customer=visit.query["customer"],
+            RecordPage, ALERTS, **_build_filters(entity, "alerts"), since=since, limit=ROWS
         )
     searches = {
         kind: match
@@ -201,9 +190,7 @@ async def _fetch_report(visit: Visit, entity: Entity, since: str) -> EntityRepor
     }
     states = await run_concurrently(
         *(
-            visit.try_get_as(
-                FleetRows, HOSTS, kind=kind, match=match, limit=ROWS, customer=visit.query["customer"]
-            )
+            visit.try_get_as(FleetRows, HOSTS, kind=kind, match=match, limit=ROWS)
             for kind, match in searches.items()
         ),
         name="console.part",
@@ -225,20 +212,12 @@ async def _fetch_incidents(visit: Visit, entity: Entity) -> PageData | None:
     """Fetch the incidents about an address, a user or a host. Incidents know no other kinds."""
     name = _INCIDENT_FILTERS.get(entity.kind)
     return (
-        await visit.try_get_as(
-            IncidentQueue, INCIDENTS, **{name: entity.value}, limit=ROWS, customer=visit.query["customer"]
-        )
-        if name
-        else None
+        await visit.try_get_as(IncidentQueue, INCIDENTS, **{name: entity.value}, limit=ROWS) if name else None
     )
 
 
 async def _fetch_sightings(visit: Visit, entity: Entity, kind: str, since: str) -> Sightings:
-    filters: dict[str, Any] = {
-        **_build_filters(entity, kind),
-        "since": since,
-        "customer": visit.query["customer"],
-    }
+    filters: dict[str, Any] = {**_build_filters(entity, kind), "since": since}
     query = FormFields(encode_query({"kind": "events" if kind == "events" else None, **filters}))
     counted = await visit.try_get_as(
         CountTable, f"/x/v1/{kind}/count", **filters, by="agent.id,agent.name", limit=MAX_COUNTED_HOSTS
@@ -286,7 +265,7 @@ def _build_filters(entity: Entity, kind: str) -> dict[str, Any]:
         case "file":
             return {"q": build_equality_query("file.path", value)}
     by_id = [f"agent.id={value.zfill(3)}"] if re.fullmatch("[0-9]{1,8}", value) else []
-    by_name = [build_equality_query(name, value) for name in ("agent.name", "host.name", "host.hostname")]
+    by_name = [build_equality_query(name, value) for name in ("agent.name", "host.hostname")]
     computer = build_equality_query("data.win.system.computer", value)
     forwarded = f"(decoder.name=windows_eventchannel;{computer})"  # the column saves reading other records
     return {"q": ",".join([*by_name, *by_id, forwarded])}

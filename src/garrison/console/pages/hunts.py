@@ -21,15 +21,13 @@ async def list_hunts(visit: Visit, fault: ApiFault | None = None) -> Page:
     """Show the form and the hunts that this node has stored. A link can fill the form through its query."""
     fields = visit.form if fault else visit.query
     return Page(
-        "jobs/hunts.html",
-        {"jobs": await list_jobs(visit, "hunt"), "fields": fields, "refusal": fault},
-        customer=fields["customer"] if fault else "",
+        "jobs/hunts.html", {"jobs": await list_jobs(visit, "hunt"), "fields": fields, "refusal": fault}
     )
 
 
 async def start_hunt(visit: Visit) -> Page | Redirect:
     """Start a hunt and redirect to its page. A refused list stays in the form."""
-    choices = {name: visit.form[name] for name in ("since", "group", "customer") if visit.form[name]}
+    choices = {name: visit.form[name] for name in ("since", "group") if visit.form[name]}
     lines = visit.form.get_raw("indicators").splitlines()
     try:
         response = await visit.call_api("POST", "/x/v1/hunts", {"indicators": lines, **choices})
@@ -43,6 +41,4 @@ async def start_hunt(visit: Visit) -> Page | Redirect:
 async def show_hunt(visit: Visit) -> Page:
     """Show the progress of a hunt, or its sightings once it has finished."""
     status = await fetch_job_status(visit, visit.parts["job"], "hunt")
-    return Page(
-        "jobs/hunt.html", {"status": status, "rows": ROWS}, customer=status["job"].get("customer", "")
-    )
+    return Page("jobs/hunt.html", {"status": status, "rows": ROWS})

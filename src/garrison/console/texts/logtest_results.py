@@ -45,7 +45,6 @@ class LogTestResult:
     decoder: str = ""
     parent: str = ""
     fields: tuple[DecodedField, ...] = ()
-    normalized: tuple[DecodedField, ...] = ()
     rule: str = ""
     level: int = 0
     description: str = ""
@@ -89,7 +88,6 @@ def parse_logtest_result(log: str, trial: LogTrial) -> LogTestResult:
         decoder=_to_str_or_empty(get_nested(output, "decoder", "name")),
         parent=_to_str_or_empty(get_nested(output, "decoder", "parent")),
         fields=tuple(_flatten_fields(output.get("data") or {})),
-        normalized=tuple(_flatten_fields(trial.normalized)),
         rule=_to_str_or_empty(get_nested(output, "rule", "id")),
         level=level,
         description=_to_str_or_empty(get_nested(output, "rule", "description")),

@@ -29,7 +29,7 @@ SELECT agent, location, program, decoder, has_fields, rule, slot, count(*), min(
 FROM (
     SELECT CASE WHEN "event.queue" = '{FROM_NETWORK}' AND "agent.id" = '000' THEN '' ELSE "agent.id" END AS agent,
         coalesce("log.file.path", '') AS location,
-        coalesce("log.syslog.appname", "log.file.path", '') AS program,
+        coalesce("process.name", "log.file.path", '') AS program,
         coalesce("decoder.name", '') AS decoder,
         fields IS NOT NULL AS has_fields,
         try_cast("rule.id" AS INTEGER) AS rule,

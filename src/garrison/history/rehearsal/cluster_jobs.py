@@ -20,20 +20,17 @@ from msgspec.structs import replace
 from garrison.analysis.event import Arrival
 from garrison.coordination.dispatcher import Dispatcher, gather_responses, handler
 from garrison.coordination.transfer import Chunk, Transfer
-from garrison.core.agent_scope import AgentScope
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import GarrisonError, Refused, StoreError
 from garrison.core.log import printable
 from garrison.core.rpc import decode
 from garrison.core.times import format_utc_time
-from garrison.history.customers import CustomerPeriods, ListCustomerPeriods
 from garrison.history.rehearsal.detector import find_owners
 from garrison.history.rehearsal.node_jobs import MAX_COPIES, MAX_RUN_S, STOP_TIMEOUT_S, LocalJob, NodeJobs
 from garrison.history.rehearsal.orders import (
     FEED_JOB_KINDS,
     FeedTask,
-    HuntTask,
     JobCopy,
     JobHeader,
     JobKind,
@@ -130,7 +127,7 @@ class ClusterJobs:
 
     The `nodes` callback must return this node's name first, then the names of all other nodes, including those that are
     down. `restricted_agents` returns the agents of a restricted node, and None for a trusted node. `uname` returns
-    the description of an agent's system. `older_nodes` names those that run release 0.5.0.
+    the description of an agent's system.
     """
 
     def __init__(
@@ -144,13 +141,10 @@ class ClusterJobs:
         agents: Callable[[], Iterable[Agent]],
         restricted_agents: Callable[[str], Iterable[Agent] | None],
         uname: Callable[[str], str | None],
-        customers: CustomerPeriods,
-        older_nodes: Callable[[], Iterable[str]] = tuple,
         coverage: Callable[[], Coverage] = Coverage,
         is_live: Callable[[str], bool] = lambda node: True,
     ) -> None:
         self._coverage, self._is_live = coverage, is_live
-        self._customers, self._older_nodes = customers, older_nodes
         self._local_jobs = local_jobs
         self._dispatcher = dispatcher
         self._clock = clock
@@ -171,22 +165,9 @@ class ClusterJobs:
             order.header, group=job_request.group, max_alerts_per_day=job_request.max_alerts_per_day
         )
         order = replace(order, header=header, agents=self._list_group_agent_ids(job_request.group))
-        if isinstance(order.task, HuntTask) and order.task.customer:
-            order = await self._confine_to_customer(order, order.task.customer)
         job = await self._start_on_all_nodes(order)
         log.info("%s started job %s (%s).", printable(start_request.asked_by), header.id, header.kind)
         return job.header
-
-    async def _confine_to_customer(self, order: JobOrder, customer: str) -> JobOrder:
-        scope = AgentScope((), await self._customers.list_periods(ListCustomerPeriods(customer)))
-        if order.agents is not None:
-            scope = scope.keep_agents(order.agents)
-        period = order.header.period
-        scope = scope.simplify(int(period.since * 1000), int(period.until * 1000) + 1)
-        reason = "before its upgrade, it skips the hosts that have changed their customer"
-        gaps = [_note_unread("events", node, reason) for node in self._older_nodes() if scope.periods]
-        header = replace(order.header, customer=customer, gaps=(*order.header.gaps, *gaps))
-        return replace(order, header=header, agents=tuple(scope.ids), periods=scope.periods)
 
     def _make_order(self, task: JobTask | FeedTask, period: ReplayPeriod, asked_by: str) -> JobOrder:
         kind, about = describe_job_task(task)

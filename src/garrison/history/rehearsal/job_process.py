@@ -32,7 +32,6 @@ from garrison.analysis.intel_reader import read_intel
 from garrison.analysis.place_reader import list_database_files
 from garrison.analysis.roster import build_roster
 from garrison.analysis.source import apply_ruleset_file_changes
-from garrison.core.agent_scope import AgentScope
 from garrison.core.errors import GarrisonError, PeerError, Refused, RuleError
 from garrison.core.garbage import gc_disabled, reduce_gc_frequency
 from garrison.core.log import printable
@@ -97,9 +96,7 @@ class HistoryJob:
 
     def __init__(self, process_order: ProcessOrder, on_progress: Callable[[JobProgress], object]) -> None:
         self._process_order = process_order
-        order = process_order.order
-        self._scope = AgentScope(order.agents or (), order.periods) if order.periods else None
-        self._period, self._agents = order.header.period, None if self._scope else order.agents
+        self._period, self._agents = process_order.order.header.period, process_order.order.agents
         self._on_progress = on_progress
         self._progress_reported_at = 0.0
         self._events = self._total = 0
@@ -411,7 +408,7 @@ class HistoryJob:
     @contextmanager
     def _open_history(self, record_kind: Kind, since: float, until: float) -> Iterator[HistoryReader]:
         with HistoryReader(
-            Path(self._process_order.logs), record_kind, since, until, self._copy_key, scope=self._scope
+            Path(self._process_order.logs), record_kind, since, until, self._copy_key
         ) as reader:
             if self._copy_key and not reader.folder.path.parent.is_dir():
                 raise Refused("this node has no such copy")

@@ -21,7 +21,7 @@ SELECT DISTINCT agent, coalesce(windows[1], stream, ''),
     CASE WHEN is_command THEN '{EXECVE}' WHEN windows[2] = '4688' AND windows[3] IS NULL THEN ''
         ELSE coalesce(windows[2], '') END
 FROM (
-    SELECT "agent.id" AS agent, coalesce("decoder.parent", "decoder.name", "log.syslog.appname") AS stream,
+    SELECT "agent.id" AS agent, coalesce("decoder.parent", "decoder.name", "process.name") AS stream,
         CASE WHEN "event.queue" = 'f' THEN try(fields ->>
             ['$."win.system.channel"', '$."win.system.eventID"', '$."win.eventdata.commandLine"']) END AS windows,
         stream = '{AUDITD}' AND contains("event.original", '{EXECVE}') AS is_command

@@ -10,7 +10,6 @@ from msgspec import Meta, field
 from garrison.analysis.event import AgentProfile
 from garrison.analysis.source import Source
 from garrison.coordination.identity.history_info import HistoryKey
-from garrison.core.agent_scope import AgentPeriod
 from garrison.core.log import printable
 from garrison.core.rpc import max_length_constraint
 from garrison.history.rehearsal.period import JobValue, Moment, ReplayPeriod
@@ -52,7 +51,6 @@ class HuntTask(JobValue, frozen=True, kw_only=True, tag="hunt"):
         tuple[Annotated[str, Meta(pattern=r"\A([a-z0-9_.:/-]{2,253}|\*://[!-~]{1,2048})\Z")], ...],
         Meta(min_length=1, max_length=MAX_INDICATORS),
     ]
-    customer: Annotated[str, max_length_constraint(255)] = ""
 
 
 class QuietTask(JobValue, frozen=True, kw_only=True, tag="quiet"):
@@ -122,7 +120,6 @@ class JobHeader(JobValue, frozen=True, kw_only=True):
     started_at: Moment
     started_by: str
     nodes: tuple[str, ...]
-    customer: str = ""
     copies: dict[str, JobCopy] = field(default_factory=dict)
     gaps: tuple[str, ...] = ()
     """A note for each history that lacked records of the period at the start. They may return too late for the job."""
@@ -143,8 +140,6 @@ class JobOrder(JobValue, frozen=True, kw_only=True):
     header: JobHeader
     task: JobTask | FeedTask
     agents: tuple[str, ...] | None
-    periods: tuple[AgentPeriod, ...] = ()
-    """Further agents of a hunt, which belonged to its customer only for these times."""
     has_collector: bool = False
     copy: JobCopy | None = None
     """The copy that is read in place of the node's own history."""

@@ -101,7 +101,6 @@ class RulesetReplay:
         self.may_use_stored_verdicts = (
             has_same_base
             and (current.decoders, current.lists) == (changed.decoders, changed.lists)
-            and not (old.reads_ecs or new.reads_ecs or new.site_products)
             and not (self._sigma_ids or intel.has_feeds or intel.has_places)
         )
         """False if all events need a replay. The history lacks the verdicts of Sigma rules and of the layer `intel`."""

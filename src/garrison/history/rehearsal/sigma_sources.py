@@ -22,8 +22,8 @@ SAMPLES_PER_KIND = 5
 SAMPLES_SQL = f"""
 SELECT "event.queue", first("event.origin"), first("event.original"), first(at_ms) / 1000
 FROM records
-GROUP BY "event.queue", "log.syslog.appname", "decoder.name", "rule.id", "event.sequence" % {SAMPLES_PER_KIND},
-    CASE WHEN "log.syslog.appname" IS NULL AND fields IS NULL THEN "log.file.path" END,
+GROUP BY "event.queue", "process.name", "decoder.name", "rule.id", "event.sequence" % {SAMPLES_PER_KIND},
+    CASE WHEN "process.name" IS NULL AND fields IS NULL THEN "log.file.path" END,
     hash(try(json_keys(fields))),
     try(fields ->> ['$."win.system.channel"', '$."win.system.eventID"', '$."win.eventdata.eventType"']),
     regexp_extract_all("event.original", 'type=EXECVE|nametype=CREATE|<EventID>[0-9]+|query\\[| query: ')[:3]

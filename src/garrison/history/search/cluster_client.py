@@ -5,7 +5,6 @@ A copy of its history stands in for an unavailable node.
 
 from __future__ import annotations
 
-from garrison.history.search.later_columns import build_lack_count, describe_lack, list_later_fields
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
@@ -216,7 +215,6 @@ class ClusterSearch:
         faults = {node: [message] for node, message in errors.items()}
         reasons = self._coverage.list_missing(period.kind, period.since, period.until, failures)
         reasons += [(node, JUST_STARTED) for node in replies if self.is_from_unknown_run(node, replies[node])]
-        reasons += await self._find_lacking_columns(replies, period, list_later_fields(request))
         if self._read_coverage is not None:
             reasons += (await self._read_coverage()).list_started_nodes(self._coverage)
         for node, reason in dict.fromkeys(reasons):
@@ -234,17 +232,6 @@ class ClusterSearch:
                 reply.matched, reply.damaged, "; ".join(texts), known_until.get(node, ""), node in temporary
             )
         return replies
-
-    async def _find_lacking_columns(
-        self, nodes: Iterable[str], wanted: AlertFilter, fields: list[str]
-    ) -> list[tuple[str, str]]:
-        """Return each node that has records without one of these columns, with their period."""
-        if not fields:
-            return []
-        count = build_lack_count(wanted, fields)
-        searches = {node: self.search_node(node, count, CountedValues) for node in nodes}
-        replies = (await gather_responses(searches)).answers
-        return [(node, lack) for node in searches if (lack := describe_lack(wanted, fields, replies.get(node)))]
 
     async def _search_stand_in(
         self, node: str, request: SearchRequest, reply_type: type[Counted], holders: Sequence[str]

@@ -18,14 +18,14 @@ from pathlib import Path
 
 from garrison.core.process import ParentChannel, begin_child
 from garrison.core.spreadsheet import escape_csv_formula
-from garrison.history.columns import FIRST_COLUMNS, LATER_COLUMNS, build_shown_value_sql
+from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.search.messages import MAX_REPLY_LINES_BYTES
 from garrison.history.text import from_duckdb_text
 
 MAX_FREE_SHARE = 0.25
 """Fraction of the free disk space that the temporary Parquet parts may use. The final file needs as much again."""
-_CSV_COLUMNS = ("node", *FIRST_COLUMNS, "event.original", *LATER_COLUMNS)
+_CSV_COLUMNS = ("node", *COPIED_COLUMNS, *COALESCED_COLUMNS, "related.hash", "event.original")
 
 
 def _load_json_line_blocks(database: HistoryDatabase, parent: ParentChannel) -> Iterator[str]:
@@ -48,8 +48,9 @@ def _generate_csv(database: HistoryDatabase, select_sql: str, nodes: Iterator[st
     The output starts with a UTF-8 byte order mark, for spreadsheets, and a header row.
     """
     head = codecs.BOM_UTF8 + ",".join(("timestamp", *_CSV_COLUMNS)).encode() + b"\r\n"
-    columns = ", ".join(map(build_shown_value_sql, ("@timestamp", *_CSV_COLUMNS)))
-    sql = f"SELECT {columns} FROM ({select_sql})"
+    columns = ", ".join(f'"{name}"' for name in _CSV_COLUMNS)
+    time = """strftime(make_timestamp(epoch_us("@timestamp")), '%Y-%m-%dT%H:%M:%S.%gZ')"""
+    sql = f"SELECT {time}, {columns} FROM ({select_sql})"
     for node in nodes:
         text = io.StringIO()
         csv.writer(text).writerows(

@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from garrison.core.windows_values import EVENT_DATA
-from garrison.history.columns import COLUMNS, RELATED
+from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS, HASHES, RELATED
 from garrison.history.search.messages import AlertFilter, FindAlerts
 from garrison.history.search.statement import has_parquet_column
 from garrison.history.search.values import get_field_texts
@@ -23,8 +23,18 @@ PROBE_TIMEOUT_S = 2.0
 """Time limit of the extra search that checks whether a field exists. The hint says how far back that search reached."""
 
 _KNOWN_FIELDS = sorted(
-    {*COLUMNS, *RELATED, "full_log", "timestamp", "agent.ip"}
-    | {member for column in COLUMNS.values() for member in column.members}
+    {
+        *COPIED_COLUMNS,
+        *COALESCED_COLUMNS,
+        *RELATED,
+        *HASHES,
+        "related.hash",
+        "full_log",
+        "timestamp",
+        "agent.ip",
+    }
+    | {column.member for column in COPIED_COLUMNS.values()}
+    | {member for members in COALESCED_COLUMNS.values() for member in members}
 )
 _CONDITION = re.compile(r"\(*[A-Za-z_][\w.]* ?(?:[=<>~]|!=)")
 _ALWAYS_PRESENT_FIELDS = ("timestamp", "rule.id", "rule.level", "agent.id")

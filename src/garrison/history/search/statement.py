@@ -13,26 +13,18 @@ from functools import partial
 from typing import Any
 
 from garrison.alerts.plain_alert import ESCAPES_MARK
+from garrison.core.agent_scope import END_MS
 from garrison.core.text import FORMS_OF_I, fold_case
 from garrison.core.windows_values import EVENT_DATA, escape_xml_text, list_entity_patterns
 from garrison.history.audit_text import build_audit_texts_sql
-from garrison.history.columns import (
-    COLUMN_NAMES,
-    COLUMNS,
-    IS_NORMALIZED,
-    NODE_MEMBERS,
-    PERIODS_JOIN,
-    RELATED,
-    build_shown_value_sql,
-    format_periods,
-)
+from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS, RELATED, TEXTS
 from garrison.history.search.clauses import compile_search_clause
 from garrison.history.search.messages import AlertFilter, CountAlerts, CountValues, FindSorted
 from garrison.history.search.values import INDICATORS
 from garrison.history.segments import Kind
 from garrison.history.text import encode_search_text_for_duckdb
-from garrison.query.checks import list_alternative_spellings
-from garrison.query.networks import MAPPED_PREFIX, build_network_regex, is_in_network, is_network
+from garrison.query.checks import Check, list_alternative_spellings
+from garrison.query.networks import MAPPED_PREFIX, build_network_regex, is_network
 from garrison.query.sql import (
     DUCKDB,
     SqlField,
@@ -52,12 +44,22 @@ MAX_GROUPS = 100_000
 """Maximum number of distinct value groups that one node counts."""
 
 _COLUMNS = {
-    **COLUMN_NAMES,
-    **{name: name for name in (*RELATED, IS_NORMALIZED, "event.original", "event.sequence")},
+    name: name
+    for name in (
+        *COPIED_COLUMNS,
+        *COALESCED_COLUMNS,
+        *RELATED,
+        "related.hash",
+        "event.original",
+        "event.sequence",
+    )
+} | {
     "full_log": "event.original",
+    **{each.member: name for name, each in COPIED_COLUMNS.items()},
 }
 _EVENT_COLUMNS = _COLUMNS | {name: name for name in ("event.queue", "event.origin")}
-_LISTS = {*RELATED, *(name for name, column in COLUMNS.items() if column.type in ("texts", "hashes"))}
+_LISTS = {*RELATED, "related.hash", *(name for name, each in COPIED_COLUMNS.items() if each.type == TEXTS)}
+_FIRST_MEMBERS = {members[0]: name for name, members in COALESCED_COLUMNS.items()}
 _TEXTS = """CASE json_type({0}, ?) WHEN 'ARRAY' THEN json_extract_string({0}, ?) WHEN 'OBJECT' THEN []
     ELSE [json_extract_string({0}, ?)] END"""
 _RESOLVED_ENTITY = r"""CASE WHEN i = 1 THEN p
@@ -73,11 +75,7 @@ _PLAIN_WINDOWS_TEXTS = rf"""list_transform({{texts}}, lambda t: CASE
         lambda p, i: {_RESOLVED_ENTITY}), ''), E' \t\r\n')
     ELSE t END)"""
 """SQL for `windows_values.unescape_value`, in the alerts that have the mark."""
-_STORED_NUMBERS = {
-    "rule.level": '"rule.level"',
-    "timestamp": "(at_ms / 1000)",
-    "event.start": '(epoch_us("event.start") // 1000 / 1000)',
-}
+_STORED_NUMBERS = {"rule.level": '"rule.level"', "timestamp": "(at_ms / 1000)"}
 _ADDRESS_SOURCE_SQL = """(FROM records WHERE "source.ip" = ? UNION ALL FROM records WHERE "source.ip" = ?
     UNION ALL FROM records WHERE "destination.ip" = ? AND ("source.ip" IN (?, ?)) IS NOT TRUE
     UNION ALL FROM records WHERE "destination.ip" = ? AND ("source.ip" IN (?, ?)) IS NOT TRUE)"""
@@ -93,6 +91,11 @@ The substring check takes a third of the time.
 """
 _IPV4_NUMBER = r"""CASE WHEN regexp_full_match(sort_text, '[0-9]{1,3}(\.[0-9]{1,3}){3}') THEN list_dot_product(
     try_cast(string_split(sort_text, '.') AS DOUBLE[]), [16777216, 65536, 256, 1]::DOUBLE[]) END"""
+_PERIODS_JOIN = """SEMI JOIN (SELECT split_part(period, ':', 1) AS period_agent,
+    try_cast(period[-30:-16] AS BIGINT) AS period_since, try_cast(period[-15:] AS BIGINT) AS period_until
+    FROM (SELECT unnest(string_split(?, ',')) AS period))
+    ON "agent.id" = period_agent AND at_ms >= period_since AND at_ms < period_until"""
+"""SQL that keeps the records within the periods of `_format_periods`. A correlated subquery would buffer them all."""
 _PERIODS_OF_COUNTED_AGENTS = """CASE WHEN contains(record, '"correlation":') THEN len(list_filter(
     record ->> '$.correlation.agents[*]', lambda a: len(list_filter(string_split(?, ',' || a || ':')[2:],
     lambda p: at_ms >= try_cast(left(p, 15) AS BIGINT) AND at_ms < try_cast(substr(p, 16, 15) AS BIGINT))) = 0)) = 0
@@ -125,11 +128,16 @@ def _build_select(
 def _join_periods(source: Statement, alert_filter: AlertFilter) -> Statement:
     if not alert_filter.periods:
         return source
-    return Statement(f"{source.text} {PERIODS_JOIN}", (*source.values, _format_periods(alert_filter)))
+    return Statement(f"{source.text} {_PERIODS_JOIN}", (*source.values, _format_periods(alert_filter)))
 
 
 def _format_periods(alert_filter: AlertFilter) -> str:
-    return format_periods(alert_filter.readable or (), alert_filter.periods)
+    """Return `,ID:` with the start and the end in 15 digits each, for every readable period."""
+    periods = [
+        *((agent_id, 0, END_MS) for agent_id in alert_filter.readable or ()),
+        *((period.agent_id, period.since_ms, period.until_ms) for period in alert_filter.periods),
+    ]
+    return "".join(f",{agent_id}:{since_ms:015}{until_ms:015}" for agent_id, since_ms, until_ms in periods)
 
 
 def build_search_statement(alert_filter: AlertFilter, limit: int) -> Statement:
@@ -326,8 +334,7 @@ def _build_ip_address_condition_sql(address: str, record_kind: Kind) -> Statemen
     """
     if ":" in address:
         pattern = build_ip_address_regex(address)
-        mark = "" if is_in_network(address, "0.0.0.0/0") else ":"  # a column has a mapped address as IPv4
-        parts = [Statement(_PATTERN_TEST.format(name), (mark, pattern)) for name in RELATED["related.ip"]]
+        parts = [Statement(_PATTERN_TEST.format(name), (":", pattern)) for name in RELATED["related.ip"]]
         anywhere = build_ipv6_search_regex(address)
         in_log = [Statement(f"regexp_matches(lower({text}), ?)", (anywhere,)) for text in _SEARCHED["events"]]
     else:
@@ -442,12 +449,11 @@ def _field_value_sql(field: str, record_kind: Kind) -> tuple[Statement, bool]:
     if field == _AUDIT_FIELD and record_kind == "events":
         return Statement(f"({_AUDIT_TEXTS})"), False
     if column := (_EVENT_COLUMNS if record_kind == "events" else _COLUMNS).get(field):
-        if column in _LISTS:
-            return Statement(f'"{column}"'), True
-        text = f"{build_shown_value_sql(column)}::VARCHAR"
-        if record_kind == "alerts" and column in NODE_MEMBERS:  # release 0.5.0 has them only in the record
-            text = f"if({IS_NORMALIZED} IS NULL, record ->> '$.{NODE_MEMBERS[column]}', {text})"
-        return Statement(text), False
+        return (
+            (Statement(f'"{column}"'), True)
+            if column in _LISTS
+            else (Statement(f'"{column}"::VARCHAR'), False)
+        )
     source, names = "record", field.split(".")
     if field.startswith(INDICATORS):
         members = "".join(f'."{name}"' for name in names[1:]) + "[*]" * (names[1:] == ["tags"])
@@ -474,4 +480,20 @@ def _map_query_field_to_sql(record_kind: Kind, field: str) -> SqlField:
         return SqlField(text="(record ->> '$.timestamp')", number=_STORED_NUMBERS[field])
     if not is_list:
         return SqlField(text=value.text, number=_STORED_NUMBERS.get(field, ""))
-    return SqlField(text="e", elements=value)
+    column = _FIRST_MEMBERS.get(field)
+    return SqlField(
+        text="e", elements=value, shortcut=partial(_build_column_prefilter_sql, column) if column else None
+    )
+
+
+def _build_column_prefilter_sql(column: str, field_check: Check) -> Statement | None:
+    """Return a cheap SQL substring test on a Parquet column that duplicates a JSON field.
+
+    Return None if the field check allows no such test.
+
+    The test excludes most records without parsing their JSON.
+    """
+    text = field_check.wanted[0]
+    if field_check.op in ("=", "~") and escape_json_text(text) == text:
+        return Statement(f"contains({_FOLDED_COLUMN.format(column)}, ?)", (text,))
+    return None

@@ -6,16 +6,11 @@ import re
 from typing import Any
 
 from garrison.core.windows_values import EVENT_DATA
-from garrison.history.columns import COLUMN_NAMES, COLUMNS, IS_NORMALIZED, RELATED, Column
-from garrison.core.ecs import FIELDS, NORMALIZED
+from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS, HASHES, RELATED
 from garrison.query.evaluator import format_query_value
 
 INDICATORS = "indicators."
 """The start of the fields that read a member of each of an alert's hits."""
-MAX_NUMBER = 1 << 53
-"""A column has no larger number, because readers of JSON would round it."""
-
-_NUMBER = re.compile(r"0x([0-9a-fA-F]{1,8})|([0-9]{1,20})(?:\.000000)?")
 
 
 def list_indicator_hits(alert: Any) -> list[dict[str, Any]]:
@@ -31,34 +26,23 @@ def get_field_texts(alert: Any, field: str) -> list[str]:
     """
     if field in RELATED:
         return [text for column in RELATED[field] for text in get_field_texts(alert, column)]
-    if field in COLUMN_NAMES:
-        return _read_column(alert, COLUMNS[COLUMN_NAMES[field]]) or (["000"] if field == "agent.id" else [])
-    if field == IS_NORMALIZED:
-        return ["1" if _is_normalized(alert) else "0"]
+    if field in COALESCED_COLUMNS:
+        return next(
+            filter(None, (_get_texts_at_path(alert, json_path) for json_path in COALESCED_COLUMNS[field])), []
+        )
+    if field == "related.hash":
+        texts = " ".join(text for json_path in HASHES for text in _get_texts_at_path(alert, json_path))
+        return re.findall("[0-9a-f]{32,128}", texts.lower())
     if field == "event.sequence":
         return [text.partition(".")[2] for text in _get_texts_at_path(alert, "id")]
+    if field in COPIED_COLUMNS:
+        return _get_texts_at_path(alert, COPIED_COLUMNS[field].member) or (
+            ["000"] if field == "agent.id" else []
+        )
     if field.startswith(INDICATORS):
         member = field.removeprefix(INDICATORS)
         return [text for hit in list_indicator_hits(alert) for text in _get_texts_at_path(hit, member)]
     return _get_texts_at_path(alert, "full_log" if field == "event.original" else field)
-
-
-def _is_normalized(alert: Any) -> bool:
-    return isinstance(alert, dict) and isinstance(alert.get(NORMALIZED), dict)
-
-
-def _read_column(alert: Any, column: Column) -> list[str]:
-    """Return the values that the core stores in a column (`native/src/history/alerts.rs`)."""
-    if column.name not in FIELDS or _is_normalized(alert):
-        return _get_texts_at_path(alert, column.members[0])
-    values = (_get_texts_at_path(alert, member) for member in column.members[1:])
-    if column.type == "hashes":
-        return re.findall("[0-9a-f]{32,128}", " ".join(map(" ".join, values)).lower())
-    if column.type == "int64":
-        matches = filter(None, (_NUMBER.fullmatch(" ".join(texts)) for texts in values))
-        numbers = (int(match[1], 16) if match[1] else int(match[2]) for match in matches)
-        return [str(number) for number in numbers if number <= MAX_NUMBER][:1]
-    return next(filter(None, values), [])
 
 
 def _get_texts_at_path(alert: Any, field: str) -> list[str]:

@@ -13,7 +13,6 @@ from msgspec import Meta, Struct
 
 from garrison.alerts.plain_alert import ESCAPES_MARK
 from garrison.analysis.native import SignalPlan, SignalSums
-from garrison.core.ecs import FIELDS, NORMALIZED
 from garrison.core.severity import QUEUE_GROUPS
 from garrison.incidents.model import (
     MAX_LEVEL,
@@ -132,12 +131,6 @@ SUBJECT_SOURCES = (
 """The first source with a value counts."""
 
 
-def _list_members(*names: str) -> tuple[str, ...]:
-    """Return the paths of these normalized fields, and then those for an alert without any."""
-    usual = (member for name in names for member in FIELDS[name].usual_members)
-    return (*(f"{NORMALIZED}.{name}" for name in names), *usual)
-
-
 class SignalFields(Struct, frozen=True, kw_only=True):
     """The dotted paths of the members that make a signal. Of several paths, the first one with a value counts."""
 
@@ -152,8 +145,23 @@ class SignalFields(Struct, frozen=True, kw_only=True):
     own_address: str = "agent.ip"
     sender_name: str = "predecoder.hostname"
     """The host's name in an alert of agent 000."""
-    addresses: tuple[str, ...] = _list_members("source.ip")
-    accounts: tuple[str, ...] = _list_members("user.name", "source.user.name")
+    addresses: tuple[str, ...] = (
+        "data.srcip",
+        "data.src_ip",
+        "data.win.eventdata.ipAddress",
+        "data.win.eventdata.sourceIp",
+        "data.aws.sourceIPAddress",
+    )
+    """The fields behind the history's column `source.ip`."""
+    accounts: tuple[str, ...] = (
+        "data.dstuser",
+        "data.win.eventdata.targetUserName",
+        "data.win.eventdata.user",
+        "data.aws.userIdentity.userName",
+        "data.srcuser",
+        "data.win.eventdata.subjectUserName",
+    )
+    """The fields behind the history's columns `user.name` and `source.user.name`."""
     computers: tuple[str, ...] = ("data.win.system.computer",)
     layer: str = "rule.layer"
     subjects: tuple[SubjectSource, ...] = SUBJECT_SOURCES

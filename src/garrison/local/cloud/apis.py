@@ -75,7 +75,7 @@ class ApiCollector(Collector):
     retention_s: int | None = None
 
     def __init__(self, deps: CollectorDependencies, name: str, options: cloud.ApiOptions, url: str) -> None:
-        super().__init__(deps, name, name.partition(" ")[0], options.schedule, options.late_window_s)
+        super().__init__(deps, name, name.partition(" ")[0], options.schedule)
         self._options = options
         self._swept_at = float("-inf")
         self.url = url
@@ -91,7 +91,7 @@ class ApiCollector(Collector):
         """Submit the new records of a period."""
 
     async def collect(self) -> None:
-        clock, late_s = self.deps.clock, self.late_window_s
+        clock, late_s = self.deps.clock, self._options.late_window_s
         now, began = int(clock.now().timestamp()), clock.monotonic()
         cursor = await Cursor.open(
             self.deps, self.name, now - (0 if self._options.only_future_events else late_s)
@@ -109,7 +109,6 @@ class ApiCollector(Collector):
         try:
             if not await cursor.read_windows(
                 self.read_window,
-                self.flush,
                 reach_s=late_s if is_sweep else OVERLAP_S,
                 step_s=self.step_s,
                 late_window_s=late_s,
@@ -127,15 +126,12 @@ class ApiCollector(Collector):
         return f"the server {verb} those since {_format_time(until)}Z"
 
     async def submit_new(
-        self, cursor: Cursor, records: dict[str, Record], time_field: str, wrap: Callable[[Record], Record]
+        self, cursor: Cursor, records: dict[str, Record], wrap: Callable[[Record], Record]
     ) -> None:
         """Submit those of the records, given by their identity, that the cursor has not seen."""
         identities = [identity for identity in records if cursor.is_new(identity)]
-        await self.submit(
-            (identity, records[identity].get(time_field), wrap(records[identity])) for identity in identities
-        )
-        # Graph lists the newest records first, so the next page belongs before this one.
-        await cursor.mark_read(identities, may_save=not self._unsorted)
+        await self.submit((identity, wrap(records[identity])) for identity in identities)
+        await cursor.mark_read(identities)
 
 
 class OfficeCollector(ApiCollector):
@@ -201,11 +197,7 @@ class OfficeCollector(ApiCollector):
         added = {"Subscription": self._source.subscription}
         for batch in batched(records, BATCH_RECORDS):
             await self.submit(
-                (
-                    _identify(record),
-                    record.get("CreationTime"),
-                    {"integration": "office365", "office365": record | added},
-                )
+                (_identify(record), {"integration": "office365", "office365": record | added})
                 for record in batch
             )
 
@@ -246,7 +238,7 @@ class GraphCollector(ApiCollector):
         try:
             async for records in self.api.read_pages(self._list_url, _split_graph_page):
                 await self.submit(
-                    (f"{scan_id} {_identify(record, 'id')}", None, {"scan_id": scan_id, **self._wrap(record)})
+                    (f"{scan_id} {_identify(record, 'id')}", {"scan_id": scan_id, **self._wrap(record)})
                     for record in records
                 )
         finally:
@@ -258,7 +250,7 @@ class GraphCollector(ApiCollector):
         try:
             async for records in self.api.read_pages(f"{self._list_url}&$filter={period}", _split_graph_page):
                 await self.submit_new(
-                    cursor, {_identify(record, "id", field): record for record in records}, field, self._wrap
+                    cursor, {_identify(record, "id", field): record for record in records}, self._wrap
                 )
         except HttpRefusal as refusal:
             if refusal.code != TOO_OLD:
@@ -295,6 +287,5 @@ class GithubCollector(ApiCollector):
             await self.submit_new(
                 cursor,
                 {_identify(record, "_document_id"): record for record in records},
-                "@timestamp",
                 lambda record: {"integration": "github", "github": record},
             )

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-import math
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
@@ -22,14 +21,13 @@ import msgspec
 
 from garrison.config.sections.schedule import ScheduleConfig
 from garrison.coordination.link import Bucket, ClusterLink
-from garrison.core.batches import batched
 from garrison.core.clock import Clock
 from garrison.core.decoding import decode_msgpack
 from garrison.core.errors import CoordinationError, GarrisonError
 from garrison.core.log import ProgramAdapter, printable
-from garrison.core.times import DAY_S, parse_iso_time
+from garrison.core.times import DAY_S
 from garrison.local.cloud.position import MAX_SEEN_ITEMS, Position, hash_item
-from garrison.local.events import MAX_EVENT_BYTES, FetchedRecord, LocalEvents
+from garrison.local.events import MAX_EVENT_BYTES, LocalEvents
 
 BUCKET = "collectors"
 
@@ -54,11 +52,6 @@ BATCH_RECORDS = 128
 MAX_RECORD_BYTES = MAX_EVENT_BYTES - 64
 """Maximum size of a record, with room for its location. A larger one is shortened, because rules cannot read cut JSON."""
 
-MAX_SORTED_BYTES = 32 << 20
-"""Maximum size of the records that wait to be sorted by their time. More are passed on in several sorted parts."""
-
-_RECORD_OVERHEAD_BYTES = 200
-
 Record = dict[str, Any]
 
 log = ProgramAdapter(__name__, "wazuh-modulesd:cloud")
@@ -82,13 +75,6 @@ class CollectorDependencies:
     home: Path
     route: Callable[[str], str] = lambda name: ""
     """Returns the start of the location for a collector that is claimed as a source."""
-
-
-def _parse_record_time(value: object) -> float | None:
-    """Return the Unix time of an ISO time or of milliseconds. Microsoft writes the year 1 for "no time"."""
-    if isinstance(value, str) and (parsed := parse_iso_time(value)):
-        return parsed.timestamp() if parsed.year > 1970 else None
-    return value / 1000 if isinstance(value, int | float) and 1e12 <= value < 1e13 else None
 
 
 def encode_record(record: Record) -> bytes:
@@ -133,7 +119,6 @@ class Cursor:
         self._saved_at = deps.clock.monotonic()
         self._window_end = 0
         self._has_unsaved_items = False
-        self._flush: Callable[[], Awaitable[None]] | None = None
         self.position = position
 
     @classmethod
@@ -158,31 +143,22 @@ class Cursor:
         """Return True if the events of this record or file were not passed on yet."""
         return hash_item(item) not in self.position.seen
 
-    async def mark_read(self, items: Iterable[str], *, may_save: bool = True) -> None:
-        """Remember items whose events are submitted. A save passes on the events that wait to be sorted."""
+    async def mark_read(self, items: Iterable[str]) -> None:
+        """Remember items whose events are submitted."""
         for item in items:
             self.position.seen[hash_item(item)], self._has_unsaved_items = self._window_end, True
-        if (
-            may_save
-            and self._has_unsaved_items
-            and self._deps.clock.monotonic() - self._saved_at >= SAVE_INTERVAL_S
-        ):
+        if self._has_unsaved_items and self._deps.clock.monotonic() - self._saved_at >= SAVE_INTERVAL_S:
             await self._save()
 
     async def read_windows(
         self,
         read: Callable[[Cursor, int, int], Awaitable[None]],
-        flush: Callable[[], Awaitable[None]],
         *,
         reach_s: int,
         step_s: int,
         late_window_s: int,
     ) -> bool:
-        """Call `read` for each period up to now, and `flush` before each save.
-
-        Return False if the late window had too many items.
-        """
-        self._flush = flush
+        """Call `read` for each period up to now. Return False if the late window had too many items."""
         fits, now = True, int(self._deps.clock.now().timestamp())
         for start, end in self.position.plan_windows(now, reach_s, step_s):
             self._window_end = end
@@ -198,8 +174,6 @@ class Cursor:
         return fits
 
     async def _save(self) -> None:
-        if self._flush is not None:
-            await self._flush()
         if len(self.position.seen) <= MAX_SEEN_ITEMS:  # else the end of the window makes room
             await self._deps.events.wait_until_written()
             value = msgspec.msgpack.encode(self.position)
@@ -211,20 +185,12 @@ class Collector(ABC):
     """Collects one source. `name` identifies it in the cluster and in the status."""
 
     def __init__(
-        self,
-        deps: CollectorDependencies,
-        name: str,
-        location: str,
-        schedule: ScheduleConfig,
-        late_window_s: int,
+        self, deps: CollectorDependencies, name: str, location: str, schedule: ScheduleConfig
     ) -> None:
         self.deps = deps
         self.name = printable(name, 300).replace(": ", " ")
         self.schedule = schedule
-        self.location = location
-        self.late_window_s = late_window_s
-        self._unsorted: list[FetchedRecord] = []
-        self._unsorted_bytes = 0
+        self._location = location
         self._failure = ""
         self._gap_times: dict[str, float] = {}
         self._failed_files: dict[str, tuple[int, float]] = {}
@@ -237,7 +203,6 @@ class Collector(ABC):
     async def run_once(self) -> bool:
         """Collect now, and return True on success."""
         failure = ""
-        self._unsorted, self._unsorted_bytes = [], 0  # no position has those of a cancelled run
         try:
             await self.collect()
         except CollectorError as error:
@@ -246,7 +211,6 @@ class Collector(ABC):
             failure = "a record is nested too deeply"
         except CoordinationError:
             failure = "its position cannot be read or stored in the cluster"
-        await self.flush()
         if failure and failure != self._failure:
             log.error("Collector '%s' failed: %s.", self.name, failure)
         elif self._failure and not failure:
@@ -254,28 +218,17 @@ class Collector(ABC):
         self._failure = failure
         return not failure
 
-    async def submit(self, documents: Iterable[tuple[str, object, Record]]) -> None:
-        """Take one batch of events for the next `flush`.
-
-        Each comes after a text that identifies it within this source, and after the provider's value for its time.
-        """
-        for identity, time, document in documents:
+    async def submit(self, documents: Iterable[tuple[str, Record]]) -> None:
+        """Pass on one batch of events, each with a text that identifies it within this source."""
+        events = []
+        for identity, document in documents:
             if len(line := encode_record(document)) > MAX_RECORD_BYTES:
                 line = await asyncio.to_thread(shorten_record, document)
             digest = hashlib.sha256(f"{self.name} {identity}".encode(errors="replace"))
-            event_id = b"000-" + digest.hexdigest()[:24].encode()
-            self._unsorted.append(FetchedRecord(event_id, line, _parse_record_time(time)))
-            self._unsorted_bytes += len(line) + _RECORD_OVERHEAD_BYTES
-        if self._unsorted_bytes >= MAX_SORTED_BYTES:
-            await self.flush()
+            events.append((b"000-" + digest.hexdigest()[:24].encode(), line))
+        if events:
+            await self.deps.events.submit_with_ids(self.deps.route(self.name) + self._location, events)
         await asyncio.sleep(0)
-
-    async def flush(self) -> None:
-        """Pass on the submitted events in the order of their times."""
-        records = sorted(self._unsorted, key=lambda record: record.at or math.inf)
-        self._unsorted, self._unsorted_bytes = [], 0
-        for batch in batched(records, BATCH_RECORDS):
-            await self.deps.events.submit_records(self.deps.route(self.name) + self.location, batch)
 
     async def read_or_skip_file(
         self, name: str, read: Callable[[], Awaitable[None]], max_tries: int = MAX_FILE_TRIES

@@ -65,15 +65,6 @@ class CloudCollectors:
         self._checksums = {name: zlib.crc32(name.encode()) for name in names}
         presence.update_node_info(collectors=tuple(self._checksums.values()))
 
-    def list_late_windows(self) -> list[tuple[bytes, int]]:
-        """Return each location of fetched records, with its longest `<late_window>` in seconds."""
-        pairs = sorted(
-            (one.location.encode(), one.late_window_s)
-            for one in self._on_master
-            if isinstance(one, Collector)
-        )
-        return list(dict(pairs).items())
-
     def list_duties(self) -> list[tuple[str, Callable[[Stop], Awaitable[None]]]]:
         """Return the name and the loop of each collector."""
         duties: list[tuple[str, Callable[[Stop], Awaitable[None]]]] = [

@@ -67,7 +67,7 @@ class TrailCollector(Collector):
         parts = (source.path, "AWSLogs", source.path_suffix, source.aws_organization_id)
         self._root = "/".join(filter(None, (part.strip("/") for part in parts)))
         name = " ".join(["aws-s3", f"{source.name}/{self._root}", *source.aws_account_id, *source.regions])
-        super().__init__(deps, name, "Wazuh-AWS", source.schedule, source.late_window_s)
+        super().__init__(deps, name, "Wazuh-AWS", source.schedule)
         self._source = source
         self._region = source.bucket_region
         self._store: S3Store | None = None
@@ -92,9 +92,7 @@ class TrailCollector(Collector):
             cursor.position.start = max(cursor.position.start, first_day or 0)
             late_s, read = source.late_window_s, partial(self._read_window, account, folder)
             try:
-                if not await cursor.read_windows(
-                    read, self.flush, reach_s=late_s, step_s=STEP_S, late_window_s=late_s
-                ):
+                if not await cursor.read_windows(read, reach_s=late_s, step_s=STEP_S, late_window_s=late_s):
                     self.report_full_late_window()
             except CollectorError as error:  # the other regions go on
                 failures.append(error)
@@ -200,7 +198,6 @@ class TrailCollector(Collector):
             await self.submit(
                 (
                     f"{account} {encode_record(record).decode()}",
-                    record.get("eventTime"),
                     trail_file.build_event(record, account, log_info),
                 )
                 for record in batch

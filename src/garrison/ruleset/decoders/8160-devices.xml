@@ -154,7 +154,7 @@
 <decoder name="our-panos-vpn">
   <parent>panos</parent>
   <prematch type="pcre2">^(?:[^,]*,){3}GLOBALPROTECT,</prematch>
-  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){4}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}(?|"((?:[^"]|"")*+)"|([^,]*+)),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}(?|(?:0\.0\.0\.0)?,([0-9a-fA-F]+:[^,]*)|([^,]*),[^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){11}(\w*)</regex>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){4}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}(?|"((?:[^"]|"")*+)"|([^,]*+)),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){12}(\w*)</regex>
   <order>type, id, dstuser, srcip, status</order>
 </decoder>
 
@@ -246,13 +246,6 @@
   <parent>cisco-firewall</parent>
   <regex type="pcre2">^[^(]* src [^\s(]+\(\w+\\([^),]+)</regex>
   <order>srcuser</order>
-</decoder>
-
-<!-- The message about an outbound connection names the destination first. -->
-<decoder name="our-cisco-firewall-line">
-  <parent>cisco-firewall</parent>
-  <regex type="pcre2">^[^%]*%\S+ +Built outbound \w+ connection (?:\d+ for|for faddr) (?:[A-Za-z][\w.-]*:|[\w-]+:)??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)/(\d+).*? (?:to|laddr) (?:[A-Za-z][\w.-]*:|[\w-]+:)??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)/(\d+)</regex>
-  <order>dstip, dstport, srcip, srcport</order>
 </decoder>
 
 <!-- AAA messages. The client chooses its user name, so the name ends at the last separator of its message. -->
@@ -482,7 +475,7 @@
 
 <decoder name="our-vsphere-fields">
   <parent>vsphere</parent>
-  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|Cannot login(?: user)? (.{1,256})@(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|[ \["]User (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was (?:opened|closed)) for [\x22\x27]?(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|Authentication of user (\S+) |user account [\x22\x27]?([^\s\x22\x27]+)[\x22\x27]? has been locked)</regex>
+  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|Cannot login(?: user)? (.{1,256})@(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|[ \["]User (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was (?:opened|closed)) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|Authentication of user (\S+) |user account .([^\s\x27]+). has been locked)</regex>
   <order>dstuser, srcip</order>
 </decoder>
 

@@ -6,34 +6,6 @@
   The group `password_accepted` marks a right password without a session, as before a second factor.
 -->
 
-<group name="mapped_login,">
-  <!-- Only the logins that a site's `product` names come here, with their normalized address and user. -->
-  <rule id="207010" level="1" accuracy="0" noalert="1">
-    <field name="@ecs.event.category" type="osmatch">^authentication$</field>
-    <alias name="login.kind">@ecs.event.dataset</alias>
-    <alias name="dvchost">@ecs.host.name</alias>
-    <description>All logins that a mapping names.</description>
-  </rule>
-
-  <rule id="207011" level="5">
-    <if_sid>207010</if_sid>
-    <field name="@ecs.event.outcome" type="osmatch">^failure$</field>
-    <throttle timeframe="3600" series="login">srcip|dstuser, dstip|devname|dvchost|win.system.computer?</throttle>
-    <description>$(login.kind): login of $(dstuser) failed from $(srcip).</description>
-    <mitre><id>T1110.001</id></mitre>
-    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
-  </rule>
-
-  <rule id="207012" level="3">
-    <if_sid>207010</if_sid>
-    <field name="@ecs.event.outcome" type="osmatch">^success$</field>
-    <throttle timeframe="3600">dstuser, srcip?, dvchost?</throttle>
-    <description>$(login.kind): $(dstuser) logged in from $(srcip).</description>
-    <mitre><id>T1078</id></mitre>
-    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
-  </rule>
-</group>
-
 <group name="correlation,">
   <!-- Each failure reaches this rule before the next three, and keeps its aliases even if the count is not complete. -->
   <rule id="204900" level="10" frequency="8" timeframe="300">

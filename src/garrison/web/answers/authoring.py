@@ -98,7 +98,6 @@ class LogTrial(Struct, frozen=True, kw_only=True):
     alert: bool
     messages: list[str]
     explain: LogExplanation | None
-    normalized: dict[str, str] = {}
     starter: LayerVerdict | UnsetType = UNSET
     sigma: LayerVerdict | UnsetType = UNSET
     intel: LayerVerdict | UnsetType = UNSET

@@ -45,12 +45,11 @@ class ListedSession(Struct, frozen=True):
 class CurrentSession(ListedSession, frozen=True):
     """The caller's session. `is_verified` is false while the node cannot learn whether it was revoked.
 
-    `rights` has the effects by action and resource, and `rbac_mode`. `customers` are those that the caller may see.
+    `rights` has the effects by action and resource, and `rbac_mode`.
     """
 
     is_verified: bool
     rights: dict[str, dict[str, str] | str]
-    customers: tuple[str, ...] = ()
 
 
 class NamedRole(Struct, frozen=True):

@@ -7,6 +7,7 @@ import re
 from msgspec.structs import replace
 
 from garrison.console.alerts.bars import HistogramBars, build_bars, format_iso_time
+from garrison.console.alerts.rows import build_equality_query
 from garrison.console.languages import to_datetime
 from garrison.console.visit import FormFields, PageData, Visit, content_sha256_hex
 from garrison.core.severity import SEVERITIES
@@ -41,10 +42,17 @@ def build_trend(situation: SituationItem) -> HistogramBars:
 
 def list_pins(saved: PageData, customer: str) -> list[ListedSearch]:
     """Return the user's own saved searches that are pinned. A `customer` narrows them, as it narrows the queue."""
+
+    def narrow(query: FormFields) -> str:
+        conditions = (
+            query["q"] and f"({query['q']})",
+            customer and build_equality_query("agent.customer", customer),
+        )
+        return query.with_changes(q=";".join(filter(None, conditions))) if customer else query.with_changes()
+
     searches: list[ListedSearch] = saved.value.affected_items if saved.value else []
-    pins = ((search, FormFields(search.query)) for search in searches if search.is_own and search.is_pinned)
     return [
-        replace(search, query=query.with_changes(customer=customer or query["customer"]))
-        for search, query in pins
-        if not customer or query["customer"] in ("", customer)
+        replace(search, query=narrow(FormFields(search.query)))
+        for search in searches
+        if search.is_own and search.is_pinned
     ]

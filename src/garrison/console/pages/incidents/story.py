@@ -28,7 +28,6 @@ from garrison.console.pages.indicators import MAX_VALUES_AT_ONCE
 from garrison.console.ports import ApiFault
 from garrison.console.session import error_message, message
 from garrison.console.visit import Visit, encode_query
-from garrison.core.ecs import NORMALIZED
 from garrison.web.answers.incidents import (
     INCIDENTS,
     ActivityItem,
@@ -196,7 +195,7 @@ async def _build_page(visit: Visit, story: Story, **typed: Any) -> Page:
         "was_closing": False,
         **typed,
     }
-    return Page("incidents/story.html", values, customer=incident.customer)
+    return Page("incidents/story.html", values)
 
 
 def _begins_story(entry: ShownEntry) -> bool:
@@ -257,11 +256,9 @@ def _build_alert_search(activity: ActivityItem) -> str:
 
 
 def _build_silence_fields(activity: ActivityItem, example: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the form that rehearses a silence. It tests the address in the field that has it."""
+    """Return the form that rehearses a silence. It tests the address only if the alerts have it as `data.srcip`."""
     has_srcip = get_nested(example, "data", "srcip") == activity.address
-    is_normalized = get_nested(example, NORMALIZED, "source", "ip") == activity.address
     return {
-        **({"when": f"source.ip={activity.address}"} if is_normalized and not has_srcip else {}),
         "rule": activity.rule_id,
         "agent": activity.host.id,
         "host": activity.host.name,

@@ -42,15 +42,13 @@ _INDEX_ERROR_PREFIXES = ("Validation Failed", "pipeline with id", "no write inde
 
 _TYPES = {
     "wazuh": {
-        "date": "timestamp syscheck.mtime_before syscheck.mtime_after normalized.event.start",
-        "ip": "normalized.source.ip normalized.destination.ip",
+        "date": "timestamp syscheck.mtime_before syscheck.mtime_after",
         "text": "full_log previous_log previous_output data_text",
         "long": "syscheck.size_before syscheck.size_after data.sca.score",
         "integer": "data.sca.passed data.sca.failed",
         "geo_point": "GeoLocation.location DestinationGeoLocation.location",
     },
     "ecs": {
-        "date": "event.start",
         "ip": "source.ip destination.ip threat.enrichments.indicator.ip",
         "text": "message garrison.full_log garrison.data_text",
         "geo_point": "source.geo.location destination.geo.location",

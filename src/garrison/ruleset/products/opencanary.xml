@@ -1,4 +1,0 @@
-<product name="opencanary">
-  <description>OpenCanary</description>
-  <sigma source="opencanary/application" if="logtype, node_id" />
-</product>
