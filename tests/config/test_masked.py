@@ -35,6 +35,7 @@ SECRET_SECTIONS = [
     "<!-- <a token='PLANTED'> --><!-- the old password was PLANTED -->",
     '<labels><label key="dbPassword">PLANTED</label><label key="DBPASSWORD">PLANTED</label></labels>',
     '<app accessToken="PLANTED"><clientSecret>PLANTED</clientSecret><sharedKey>PLANTED</sharedKey></app>',
+    '<app passPhrase="PLANTED"><passPhrase>PLANTED</passPhrase><PassWd>PLANTED</PassWd></app>',
     '<add key="password" value="PLANTED"/><property name="api.key">PLANTED</property>',
 ]
 

@@ -101,7 +101,11 @@ def is_secret(path: str) -> bool:
     `path` may be a bare option name.
     """
     name = re.sub(r"\[[^/]*\]$", "", path).rsplit("/", 1)[-1]
-    name = _CAMEL_HUMP.sub("_", name).lower()
+    # A hump may part two words, as in `sharedKey`, or lie inside one, as in `passPhrase`.
+    return _is_secret_name(name.lower()) or _is_secret_name(_CAMEL_HUMP.sub("_", name).lower())
+
+
+def _is_secret_name(name: str) -> bool:
     if "@" in name:  # an attribute; the `key` of a label is no secret
         name = name.rsplit("@", 1)[-1]
         return name != "key" and _SECRET_NAME.fullmatch(name) is not None
